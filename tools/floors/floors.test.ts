@@ -147,9 +147,9 @@ describe('the floors of packages/postgres/README.md', () => {
 })
 
 describe('the folders of packages/postgres-proxy', () => {
-  it.each(['reads', 'sql', 'oids', 'scan', 'wire'])('%s/ imports nothing from session/', (name) => {
+  it.each(['routing', 'routing/facts', 'sql', 'oids', 'scan', 'wire'])('%s/ imports nothing from session/', (name) => {
     const path = join(folder('postgres-proxy'), 'src', name)
-    const sources = readdirSync(path).filter((file) => !isForTests(file))
-    expect(sources.filter((file) => readFileSync(join(path, file), 'utf8').includes("'../session/"))).toEqual([])
+    const sources = readdirSync(path).filter((file) => file.endsWith('.ts') && !isForTests(file))
+    expect(sources.filter((file) => readFileSync(join(path, file), 'utf8').includes('../session/'))).toEqual([])
   })
 })

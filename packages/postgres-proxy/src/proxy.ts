@@ -5,7 +5,7 @@ import type { SecureContext } from 'node:tls'
 import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
-import type { SeenStatements } from '@meridian/postgres/statements'
+import type { SeenStatements } from '@meridian/postgres/forecast'
 import { formatMs, quoted } from '@meridian/topology'
 import { Cancels } from './cancels.ts'
 import type { CancelAtSiblings } from './cancels.ts'
@@ -269,6 +269,7 @@ export class PostgresProxy implements AsyncDisposable {
     const session: Session = new Session(client, destinations, upstream, {
       meter: meter && new SessionMeter(meter, destinations.link(address), counted),
       onHeld: (ms) => observer?.onHeld(ms),
+      onRoute: (reason) => log.debug({ reason }, 'statement routed'),
       onMove: (from, to) => {
         observer?.onMove()
         log.debug({ from, to }, 'session moved')

@@ -1,6 +1,6 @@
 import { systemClock } from '@meridian/loop'
-import { RUN } from '../reads/admission.ts'
-import type { Admission } from '../reads/admission.ts'
+import { RUN } from '../routing/admission.ts'
+import type { Admission } from '../routing/admission.ts'
 import type { SessionContext } from '../session/context.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { waitsFor } from './deadlocks.ts'

@@ -1,5 +1,6 @@
 import { systemClock, unlessAborted } from '@meridian/loop'
 import { PROXY_SESSIONS } from '@meridian/postgres'
+import type { LockStatement } from '@meridian/postgres/statements'
 import { isValid, ownLogin } from '../fence-watch.ts'
 import { rowOf, statement, SYNC } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
@@ -10,7 +11,6 @@ import type { PermitOptions } from '../session/permit.ts'
 import { CLIENT, errorOf, message, SERVER } from '../wire/messages.ts'
 import type { Outcome } from './journal.ts'
 import type { LockSettings } from './lock-settings.ts'
-import type { LockStatement } from './lock-statement.ts'
 
 /** A connection without locks stays open so long, because a login takes six round trips, ms. */
 const IDLE_MS = 10_000

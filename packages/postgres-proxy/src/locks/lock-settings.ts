@@ -1,7 +1,7 @@
 // Reads the settings of a client's session that decide where a lock statement runs, what it means, and how long it may wait.
 
 import { PROXY_LOCKS } from '@meridian/postgres'
-import { maxAgeOf, ReadSettings, SETTINGS_SQL } from '../reads/settings.ts'
+import { maxAgeOf, ReadSettings, SETTINGS_SQL } from '../routing/facts/settings.ts'
 import { statement } from '../server-connection.ts'
 import type { SessionContext } from '../session/context.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'

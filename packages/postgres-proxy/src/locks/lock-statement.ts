@@ -1,52 +1,13 @@
-// Recognizes the statements that do nothing but take or release advisory locks, such as
-// `SELECT pg_try_advisory_xact_lock(hashtext($1)) AS got`. They use no rows, so another connection can run them.
-
+import { lockStatementIn } from '@meridian/postgres/statements'
+import type { LockStatement } from '@meridian/postgres/statements'
 import { FIRST_USER_OID } from '../oids/type-lists.ts'
 import type { Statement } from '../sql/statements.ts'
-import { sqlTokens } from '../sql/tokens.ts'
 
-const TEXT_BYTES_MAX = 4096
-const LOCK_FUNCTION = /^pg_(?:(?:try_)?advisory_(?:xact_)?lock(?:_shared)?|advisory_unlock(?:_shared|_all)?)$/
-/** The keywords, types and functions that a key or a result may be computed with. None of them reads a table. */
-const WORDS: ReadonlySet<string> = new Set(
-  `as cast case when then else end and or not is null true false coalesce x
-  bigint int8 integer int int4 smallint int2 numeric bit text varchar bytea uuid bool boolean oid regclass
-  hashtext hashtextextended hashint4 hashint8 hashint8extended uuid_hash uuid_hash_extended md5 sha224 sha256 crc32
-  abs mod concat concat_ws lower upper left right lpad substr substring replace translate encode decode convert_to
-  current_database current_schema`.split(/\s+/),
-)
-
-export interface LockStatement {
-  readonly takesSessionLock: boolean
-  readonly takesTransactionLock: boolean
-}
-
-/** Returns which locks a statement takes, or undefined unless it is one SELECT that only takes or releases advisory locks. */
+/**
+ * Returns which locks a statement takes, or undefined unless it is one SELECT that only takes or releases advisory locks.
+ * Another database can run such a statement, unless a parameter has a user-defined type, whose OID differs there.
+ */
 export function lockStatementOf({ sql = '', shape, types }: Statement): LockStatement | undefined {
-  if (sql.length > TEXT_BYTES_MAX || !shape.isAtomic || !/advisory_/i.test(sql)) return undefined
-  // Where a string ends depends on `standard_conforming_strings` only if a backslash precedes a quote.
-  if (sql.includes("\\'") || types.some((oid) => oid >>> 0 >= FIRST_USER_OID)) return undefined
-  const [first, ...tokens] = sqlTokens(sql, false)
-  if (first?.text !== 'select') return undefined
-  const words = tokens.map(({ kind, text }) =>
-    kind === 'name' || kind === 'sign' ? text.replace(/^pg_catalog\./, '') : '?',
-  )
-  const isCall = (at: number): boolean => LOCK_FUNCTION.test(words[at] ?? '') && words[at + 1] === '('
-  let [depth, hasFrom] = [0, false]
-  for (const [at, word] of words.entries()) {
-    if (word === '(') depth++
-    else if (word === ')') depth--
-    else if (word === ',' && depth === 0 && hasFrom) return undefined
-    else if (word === 'from' && isCall(at + 1)) hasFrom = true
-    else if (tokens[at]?.kind === 'name' && !isCall(at) && !WORDS.has(word)) {
-      const isAlias = words[at - 1] === 'as' || (words[at - 1] === ')' && [',', ';'].includes(words[at + 1] ?? ';'))
-      if (depth > 0 || !isAlias) return undefined
-    }
-  }
-  const calls = words.filter((_, at) => isCall(at))
-  if (calls.length === 0) return undefined
-  return {
-    takesSessionLock: calls.some((name) => name.includes('advisory_lock')),
-    takesTransactionLock: calls.some((name) => name.includes('xact_lock')),
-  }
+  const lock = shape.isAtomic ? lockStatementIn(sql) : undefined
+  return lock !== undefined && types.every((oid) => oid >>> 0 < FIRST_USER_OID) ? lock : undefined
 }

@@ -1,9 +1,9 @@
 // Finds the statements that release advisory locks as a side effect. `ROLLBACK TO` releases the transaction-level locks
 // that were taken since its savepoint, and the reset query of a connection pool releases all session-level locks.
 
+import { sqlTokens } from '@meridian/postgres/statements'
 import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
-import { sqlTokens } from '../sql/tokens.ts'
 
 /** A statement that takes effect when the database reports its command tag. `SELECT 1` is `pg_advisory_unlock_all()`. */
 export interface Release {

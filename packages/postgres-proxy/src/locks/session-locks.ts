@@ -6,36 +6,31 @@
 // The session's own database parses and binds a lock statement, but never executes it. It gets a placeholder that does
 // nothing, and the home's responses replace the response to that.
 
-import { RUN } from '../reads/admission.ts'
-import type { Admission } from '../reads/admission.ts'
-import { LOCKS_ARE_SPLIT } from '../reads/per-database.ts'
-import { AGAIN } from '../reads/waits.ts'
+import { refusal } from '@meridian/postgres/routing'
+import type { LockStatement } from '@meridian/postgres/statements'
+import { AGAIN, INCOMPLETE, RUN } from '../routing/admission.ts'
+import type { Admission } from '../routing/admission.ts'
 import { OWN_STATEMENT, parseStatement, SYNC } from '../server-connection.ts'
 import type { SessionContext } from '../session/context.ts'
-import { shapeOf } from '../sql/shape.ts'
 import { SHORT_BYTES_MAX, STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
-import { NAME_BYTES, UNKNOWN } from '../sql/statements.ts'
+import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
 import { portalName, splitBind } from '../wire/bind.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, errorOf, errorResponse, Fields, message, SERVER } from '../wire/messages.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { refusalError, SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { DEADLOCK } from './deadlocks.ts'
 import { HeldLocks } from './held-locks.ts'
 import type { LockRequest } from './lock-connection.ts'
 import { readLockSettings } from './lock-settings.ts'
 import type { LockSettings } from './lock-settings.ts'
 import { lockStatementOf } from './lock-statement.ts'
-import type { LockStatement } from './lock-statement.ts'
 import { releasesIn } from './releases.ts'
 import type { Release } from './releases.ts'
 
-/** What the read checks see in place of a statement that runs on the lock connection. */
-const HARMLESS: Statement = { ...UNKNOWN, sql: 'select 1', shape: shapeOf('select 1', () => false) }
 const EMPTY_QUERY = message(CLIENT.query, '')
 const CLOSE_NOTHING = message(CLIENT.close, `P${OWN_STATEMENT}`)
 const NO_MORE_ROWS = message(SERVER.commandComplete, 'SELECT 0')
-const INCOMPLETE: Admission = { kind: 'incomplete' }
 const REPLAY_DIFFERS = new SqlError(
   SQLSTATE.tryAgain,
   'meridian: the transaction had to go to another database, and used other advisory locks there',
@@ -62,6 +57,7 @@ export class SessionLocks {
   readonly #portals = new Map<string, Action>()
   /** What is known about the client's current message. `ran` is its request, once the lock connection has had that. */
   #current: { settings?: LockSettings; action?: Action; portal?: string; ran?: LockRequest } | undefined
+  #statement: LockStatement | undefined
   /** The responses that will replace that of the placeholder. */
   #responses: Buffer | undefined
   /** The releases that wait for their command tags. */
@@ -77,6 +73,21 @@ export class SessionLocks {
 
   get isHolding(): boolean {
     return this.held.isHolding
+  }
+
+  get isInUse(): boolean {
+    return this.held.isInUse
+  }
+
+  /** Set if the client's current statement is a lock statement. */
+  get statement(): LockStatement | undefined {
+    return this.#statement
+  }
+
+  /** Whether the session's own connection must run the current lock statement. Undefined until its settings are known. */
+  get keepsOwnLocks(): boolean | undefined {
+    const settings = this.#current?.settings
+    return settings && (settings.isRegional || settings.hasOwnLocks) && this.held.journal.next === undefined
   }
 
   get floorMs(): number {
@@ -99,33 +110,61 @@ export class SessionLocks {
     return !this.#isTransactionBound && lockStatementOf(statement) !== undefined
   }
 
-  /** Decides what becomes of the current Query or Bind, together with the read checks. */
-  judge(statement: Statement): Admission {
-    const [session, { held }, lock] = [this.#session, this, lockStatementOf(statement)]
-    if (lock === undefined && !held.isInUse && this.#portals.size === 0) return session.reads.judge(statement)
+  /** Holds the current Query or Bind back until the session's locks allow it to be routed. */
+  prepare(statement: Statement): Admission {
+    const [session, { held }] = [this.#session, this]
+    const lock = (this.#statement = lockStatementOf(statement))
+    if (lock === undefined && !held.isInUse && this.#portals.size === 0) return RUN
     const current = (this.#current ??= {})
     if (session.client.reader.type === CLIENT.bind) current.portal = this.#portal()
     const ofHeld = current.ran === undefined ? held.judge() : RUN
-    if (ofHeld.kind !== 'run') return ofHeld
-    if (lock !== undefined) return this.#judgeLock(statement, lock)
+    if (ofHeld.kind !== 'run' || lock !== undefined) return ofHeld
     const releases = releasesIn(statement, session.server.parameters.get('standard_conforming_strings') === 'off')
-    if (releases === 'unlocks' && held.isHolding) return { kind: 'refuse', error: LOCKS_ARE_SPLIT }
+    if (releases === 'unlocks' && held.isHolding)
+      return { kind: 'refuse', error: refusalError(refusal('locks-are-split')) }
     if (typeof releases === 'string') held.journal.forgetSavepoints()
     else if (releases.length > 0) {
       if (!session.exchange.isAnswered) return AGAIN
       current.action = { releases }
     }
-    const ofCopy = held.isHolding && this.#isPlaced ? held.freshness.judge(session, statement) : RUN
-    return ofCopy.kind === 'run' ? session.reads.judge(statement) : ofCopy
+    const isPlaced = session.transaction.permit !== undefined || session.upstream.isSettled
+    return held.isHolding && isPlaced ? held.freshness.judge(session, statement) : RUN
   }
 
-  /** Decides what becomes of the current Execute, together with the read checks. */
-  judgeExecute(): Admission {
+  /** Makes the current lock statement wait for the settings that decide where it runs. */
+  askSettings(): Admission {
+    const [session, current] = [this.#session, (this.#current ??= {})]
+    const mayHaveOwnLocks = this.#hasLockedHere || session.homeUsedAt !== undefined
+    const until = async (): Promise<void> => void (current.settings = await readLockSettings(session, mayHaveOwnLocks))
+    return { kind: 'wait', until }
+  }
+
+  /** Runs the current lock statement on the lock connection: a Query at once, and a Bind at its Execute. */
+  runAtHome({ sql = '', types }: Statement): Admission {
+    const [lock, current] = [this.#statement, this.#current]
+    if (lock === undefined || current?.settings === undefined) throw new Error('a lock statement lacks its settings')
+    const { settings } = current
+    const whole = this.#session.client.reader.whole(STATEMENT_BYTES_MAX)
+    if (whole === undefined) return INCOMPLETE
+    if (whole[0] === CLIENT.query) return this.#execute({ ...lock, settings, messages: Buffer.from(whole) })
+    const bind = message(CLIENT.bind, '', '', splitBind(new Fields(whole)).values)
+    current.action = { request: { ...lock, settings, messages: Buffer.concat([parseStatement('', sql, types), bind]) } }
+    return RUN
+  }
+
+  /** Notes that the session's own connection runs the current statement. */
+  noteRunsHere(): void {
+    if (this.#statement?.takesSessionLock === true || this.#statement?.takesTransactionLock === true)
+      this.#hasLockedHere = this.#isTransactionBound = true
+  }
+
+  /** Decides what becomes of the current Execute. Returns undefined if it has nothing to do with advisory locks. */
+  admitExecute(): Admission | undefined {
     const session = this.#session
     const ofHeld = this.held.isInUse && this.#current?.ran === undefined ? this.held.judge() : RUN
     if (ofHeld.kind !== 'run') return ofHeld
     const action = this.#portals.size === 0 ? undefined : this.#portals.get(this.#portal())
-    if (action === undefined) return session.reads.judgeExecute()
+    if (action === undefined) return undefined
     if (!session.exchange.isAnswered) return AGAIN
     if (session.hasFailed && action.releases === undefined) return RUN
     this.#current = { ...this.#current, action, portal: this.#portal() }
@@ -196,46 +235,6 @@ export class SessionLocks {
     this.held.endTransaction()
   }
 
-  #judgeLock(statement: Statement, lock: LockStatement): Admission {
-    const [session, current] = [this.#session, (this.#current ??= {})]
-    const { destinations, server, exchange, reads } = session
-    const takes = lock.takesSessionLock || lock.takesTransactionLock
-    // The statement is judged again when the session has reached its database.
-    if (!this.#isPlaced) return reads.judge(HARMLESS)
-    const { copy } = destinations.watch(server.address, session.upstream.options.login)
-    if (!this.held.isInUse && (!takes || copy.ownsAll || copy.view?.isOn !== true))
-      return this.#judgeHere(statement, takes)
-    if (!exchange.isAnswered) return AGAIN
-    const ofReads = reads.judge(HARMLESS)
-    if (ofReads.kind !== 'run' || session.hasFailed) return ofReads
-    const { settings } = current
-    if (settings === undefined) {
-      // The query for the settings takes the transaction's snapshot, of which the read checks have to know.
-      if (!exchange.isIdle) reads.sent(HARMLESS, false)
-      const mayHaveOwnLocks = this.#hasLockedHere || session.homeUsedAt !== undefined
-      const until = async (): Promise<void> =>
-        void (current.settings = await readLockSettings(session, mayHaveOwnLocks))
-      return { kind: 'wait', until }
-    }
-    // One connection has all locks of a session, because two would block each other.
-    if ((settings.isRegional || settings.hasOwnLocks) && this.held.journal.next === undefined)
-      return this.isHolding ? { kind: 'refuse', error: LOCKS_ARE_SPLIT } : this.#judgeHere(statement, takes)
-    const whole = session.client.reader.whole(STATEMENT_BYTES_MAX)
-    if (whole === undefined) return INCOMPLETE
-    if (whole[0] === CLIENT.query) return this.#execute({ ...lock, settings, messages: Buffer.from(whole) })
-    const bind = message(CLIENT.bind, '', '', splitBind(new Fields(whole)).values)
-    const messages = Buffer.concat([parseStatement('', statement.sql ?? '', statement.types), bind])
-    current.action = { request: { ...lock, settings, messages } }
-    return RUN
-  }
-
-  /** Leaves a lock statement to the session's own connection, if the read checks allow it there. */
-  #judgeHere(statement: Statement, takes: boolean): Admission {
-    const admission = this.#session.reads.judge(statement)
-    if (admission.kind === 'run' && takes) this.#hasLockedHere = this.#isTransactionBound = true
-    return admission
-  }
-
   /** Runs a request on the lock connection, unless the journal has its outcome. */
   #execute(request: LockRequest): Admission {
     const [current, entry] = [(this.#current ??= {}), this.held.journal.next]
@@ -261,10 +260,6 @@ export class SessionLocks {
     this.#isTransactionBound = false
     this.held.freshness.endStatement()
     if (this.#portals.size > 0) this.#portals.clear()
-  }
-
-  get #isPlaced(): boolean {
-    return this.#session.transaction.permit !== undefined || this.#session.upstream.isSettled
   }
 
   /** Returns the portal of the current Bind or Execute, whose beginning has arrived. */

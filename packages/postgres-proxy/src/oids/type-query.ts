@@ -3,10 +3,10 @@
 // it.
 
 import { refusal } from '@meridian/postgres/routing'
+import { sqlTokens } from '@meridian/postgres/statements'
 import { readTypeQuery } from '@meridian/postgres/type-query'
 import type { TypeQuery } from '@meridian/postgres/type-query'
 import type { Scan } from '../scan/scan.ts'
-import { sqlTokens } from '../sql/tokens.ts'
 import { refusalError } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 

@@ -3,7 +3,7 @@
 
 import type { AnalyzedText } from '@meridian/postgres/statements'
 import type { KeyNames } from '../login/key-names.ts'
-import type { SettingChanges } from '../reads/settings.ts'
+import type { SettingChanges } from '../routing/facts/settings.ts'
 import type { Ending, KeyFunctions, SqlEffects } from '../sql/effects.ts'
 import type { SqlShape } from '../sql/shape.ts'
 

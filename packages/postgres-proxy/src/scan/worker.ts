@@ -2,10 +2,10 @@
 // sessions. It answers each `ScanRequest` with a `ScanResponse`, using the same functions that read short texts.
 
 import { parentPort } from 'node:worker_threads'
-import { Analyzer, parseCatalog, MAY_NEED_HOME } from '@meridian/postgres/statements'
+import { Analyzer, MAY_NEED_HOME, parseCatalog } from '@meridian/postgres/statements'
 import { isAboutTypes } from '../oids/type-query.ts'
-import { settingChangesIn } from '../reads/settings.ts'
-import { namesAfter } from '../reads/sql-prepared.ts'
+import { settingChangesIn } from '../routing/facts/settings.ts'
+import { namesAfter } from '../routing/facts/sql-prepared.ts'
 import { endingOf, sqlEffects } from '../sql/effects.ts'
 import { localUse } from '../sql/local-use.ts'
 import { shapeOf } from '../sql/shape.ts'

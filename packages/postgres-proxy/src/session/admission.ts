@@ -1,4 +1,4 @@
-import type { Admission } from '../reads/admission.ts'
+import type { Admission } from '../routing/admission.ts'
 import type { Statement } from '../sql/statements.ts'
 import type { SessionContext } from './context.ts'
 
@@ -10,7 +10,9 @@ import type { SessionContext } from './context.ts'
  * @param statement undefined for an Execute, whose statement was admitted at its Bind
  */
 export function admissionOf(session: SessionContext, statement: Statement | undefined): Admission {
-  if (statement === undefined) return session.locks.judgeExecute()
-  if (!session.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
-  return session.locks.judge(statement)
+  const { locks, router, longTexts } = session
+  if (statement === undefined) return locks.admitExecute() ?? router.admitExecute()
+  if (!longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
+  const ofLocks = locks.prepare(statement)
+  return ofLocks.kind === 'run' ? router.admit(statement) : ofLocks
 }

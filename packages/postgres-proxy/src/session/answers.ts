@@ -113,7 +113,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   if (type === SERVER.ready && session.exchange.isAnswered) session.refusals.answered()
   // `recorder.isKept` means that the recording of the transaction is complete, so that it can still be replayed.
   session.watch.noteResponse(type, detail, session.exchange.isAnswered, session.recorder.isKept)
-  session.reads.noteResponse(type, detail)
+  session.router.noteResponse(type, detail)
   session.locks.noteResponse(type, detail)
   if (isForClient && replacement !== undefined) session.toClient.add(replacement)
   // This consumes the original message. Without a destination, it is dropped.
@@ -161,7 +161,7 @@ function onRefusal(
   // If the routes do not explain the refusal, they may be stale. New transactions then wait until the fence is seen open
   // again.
   if (!isOwnedElsewhere && (!mayChangeDatabase || key === upstream.key)) upstream.doubt()
-  if (mayChangeDatabase && !isGlobal) session.reads.refused(tenant)
+  if (mayChangeDatabase && !isGlobal) session.router.refused(tenant)
   if (!isForClient || session.phase.name !== 'passing') return undefined
   const { reader } = session.server.peer
   const error = reader.peek(reader.size)

@@ -133,6 +133,6 @@ export async function failHeld(session: SessionContext, isBegun: boolean): Promi
   exchange.restart(IDLE)
   session.tenancy.takeBack()
   session.tenancy.endTransaction()
-  session.reads.finish()
+  session.router.finish()
   return { name: 'aborted', aborted: AbortedTransaction.after(CANCELED, isBlock ? FAILED : IDLE, false) }
 }

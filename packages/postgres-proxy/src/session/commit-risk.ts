@@ -1,5 +1,5 @@
 import type { StatementAnalysis } from '@meridian/postgres/statements'
-import { changesNothing } from '../reads/forwarding.ts'
+import { changesNothing } from '../routing/harmless.ts'
 import { SHORT_BYTES_MAX } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'
 

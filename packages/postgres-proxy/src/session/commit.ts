@@ -27,7 +27,7 @@ type Wait = () => Promise<void>
 /** Returns everything that the response to a commit waits for. Called once, when a transaction has ended and before `finish`. */
 function waitsOf(session: SessionContext): Wait[] | undefined {
   // There are up to two waits: for tenant rows to reach this region's copy, and for global rows to reach all regions.
-  const tenantRowsWait = session.reads.commitWait()
+  const tenantRowsWait = session.router.commitWait()
   const requests = session.transaction.globalWrite.end()
   if (requests === undefined) return tenantRowsWait && [tenantRowsWait]
   return [() => awaitGlobalRows(session, requests), ...(tenantRowsWait ? [tenantRowsWait] : [])]
@@ -118,7 +118,7 @@ export function finish(session: SessionContext): void {
   session.meter?.finish(tenancy.current)
   if (session.transaction.hasSent) {
     tenancy.endTransaction()
-    session.reads.finish()
+    session.router.finish()
     session.longTexts.endTransaction()
   }
   session.endTransaction()

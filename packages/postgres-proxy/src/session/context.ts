@@ -4,8 +4,8 @@ import { SessionLocks } from '../locks/session-locks.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
 import { Translation } from '../oids/translation.ts'
 import { TypeOids } from '../oids/type-oids.ts'
-import type { CheckedSession } from '../reads/checked-session.ts'
-import { ReadCheck } from '../reads/read-check.ts'
+import type { RoutedSession } from '../routing/routed-session.ts'
+import { SessionRouter } from '../routing/session-router.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
 import { StatementWatch } from '../sql/statement-watch.ts'
 import { CLIENT, FAILED, FLUSH, message, SERVER } from '../wire/messages.ts'
@@ -36,6 +36,7 @@ export interface ContextEvents extends PermitEvents {
   /** Called when the session has changed its database. `left` is the former connection. */
   onMove(left: ServerConnection): void
   onHeld(ms: number): void
+  onRoute(reason: string): void
   /** @param error undefined if the client has ended the session */
   onEnd(error?: unknown): void
 }
@@ -46,7 +47,7 @@ export interface ContextEvents extends PermitEvents {
  * the next message: it passes, is replayed, or waits for the proxy. State that lasts for one transaction is in
  * `transaction`.
  */
-export class SessionContext implements CheckedSession {
+export class SessionContext implements RoutedSession {
   readonly client: Peer
   readonly destinations: Destinations
   readonly upstream: Upstream
@@ -59,7 +60,7 @@ export class SessionContext implements CheckedSession {
   readonly recorder = new Recorder()
   readonly prelude = new Prelude()
   readonly refusals = new Refusals()
-  readonly reads: ReadCheck = new ReadCheck(this)
+  readonly router: SessionRouter = new SessionRouter(this)
   readonly locks: SessionLocks = new SessionLocks(this)
   readonly longTexts: LongTexts = new LongTexts(this)
   readonly receipt: EarlyReceipt = new EarlyReceipt(this)

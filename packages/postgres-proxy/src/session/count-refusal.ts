@@ -1,4 +1,4 @@
-import { shownText } from '@meridian/postgres/statements'
+import { shownText } from '@meridian/postgres/forecast'
 import { cutText } from '@meridian/topology'
 import type { Statement } from '../sql/statements.ts'
 import { SQLSTATE } from '../wire/sql-error.ts'

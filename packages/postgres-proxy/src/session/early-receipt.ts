@@ -7,7 +7,7 @@
 // fails, as under a very short `statement_timeout`, the session asks again after the commit.
 
 import { COPY_LEASE } from '@meridian/postgres'
-import { RECEIPT } from '../reads/receipts.ts'
+import { RECEIPT } from '../routing/facts/receipts.ts'
 import { statement, SYNC } from '../server-connection.ts'
 import type { Row } from '../server-connection.ts'
 import { CLIENT, IN_TRANSACTION, SERVER } from '../wire/messages.ts'
@@ -71,7 +71,7 @@ export class EarlyReceipt {
   question(): Buffer[] {
     const session = this.#session
     const { server, tenancy, upstream, watch, destinations } = session
-    if (!session.reads.write.needsReceipt(session)) return []
+    if (!session.router.write.needsReceipt(session)) return []
     if (server.parameters.get('default_transaction_read_only') === 'on') return []
     const batches = [[timeoutsOf(server).includes('transaction_timeout') ? RECEIPT_WITHOUT_TIMEOUT : RECEIPT]]
     // Reading the session's state now saves a round trip when the session returns to its own database.

@@ -5,7 +5,7 @@
 
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import type { Reason } from '../reads/admission.ts'
+import type { Reason } from '../routing/admission.ts'
 import type { Meaning, Naming } from '../sql/statement-watch.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'

@@ -4,7 +4,7 @@ import type { Key } from '@meridian/topology'
 import type { Destinations, Running } from '../destinations.ts'
 import { continues, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { ReadLease } from '../fence-watch.ts'
-import type { Era } from '../reads/copy-watch.ts'
+import type { Era } from '../routing/facts/copy-watch.ts'
 import type { ServerConnection, ServerLogin } from '../server-connection.ts'
 
 const MOVED = 'the tenant has left this database during the transaction'

@@ -8,7 +8,7 @@
 
 import { LinkedAbort, systemClock } from '@meridian/loop'
 import { LoginRefused } from '../login/refusals.ts'
-import { RUN } from '../reads/admission.ts'
+import { RUN } from '../routing/admission.ts'
 import type { Meaning } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'
 import { CLIENT, FLUSH, IDLE, IN_TRANSACTION } from '../wire/messages.ts'
@@ -25,8 +25,8 @@ import { findTenant, followTenant, isRepeated, leadTo, nameTenant } from './nami
 import type { Scope } from './naming.ts'
 import type { Resumed } from './phase.ts'
 import { canStandIn } from './refusals.ts'
-import type { Recording } from './replay/recording.ts'
 import { asksForHiddenWrite } from './replay/hidden-write.ts'
+import type { Recording } from './replay/recording.ts'
 import { play, relocate } from './replay/relocation.ts'
 import { plainBegin, Replay } from './replay/replay.ts'
 import { aheadOf } from './replay/send-ahead.ts'
@@ -145,7 +145,7 @@ function whilePassing(session: SessionContext): boolean {
   ) {
     const mayBeMissing = reader.type === CLIENT.describe && session.upstream.missing.size > 0
     if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing && refusal === undefined) return prelude.add(reader)
-    const mayGoAhead = refusal === undefined && !session.locks.held.isInUse && session.reads.mayGoAhead
+    const mayGoAhead = refusal === undefined && !session.locks.held.isInUse && session.router.mayGoAhead
     if (!mayBegin(session, meaning, mayGoAhead)) return session.block()
     if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
     if (exchange.isIdle && session.phase.name !== 'replaying') session.begin()
@@ -157,7 +157,7 @@ function whilePassing(session: SessionContext): boolean {
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
   const isCall = reader.type === CLIENT.functionCall
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
-  if (isSent && statement !== undefined) session.reads.sent(statement, refusal !== undefined)
+  if (isSent && statement !== undefined) session.router.sent(statement, refusal !== undefined)
   if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
   if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
   if (isSent && (statement !== undefined || isCall)) session.transaction.commitRisk.sent(statement)
@@ -180,7 +180,7 @@ function mayFollow(session: SessionContext): boolean {
   const isBlock = boundaries.hasBegin || (phase.name === 'replaying' && phase.replay.isBlock)
   if (isBlock && !boundaries.hasEnding) return true
   // The response to a commit can be held back only while nothing follows it.
-  return !session.reads.mayCommitWait && !session.locks.hasRun && session.reads.mayBePipelined
+  return !session.router.mayCommitWait && !session.locks.hasRun && session.router.mayBePipelined
 }
 
 /** Follows the tenant that the database has reported. @returns undefined if the current message may go on */
@@ -285,7 +285,7 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   } else if (meaning === 'reset') tenancy.reset()
   else tenancy.confirmSet()
   watch.sent()
-  const replacement = translated ?? session.reads.guardedQuery
+  const replacement = translated ?? session.router.guardedQuery
   if (replacement !== undefined) return sendInPlace(session, replacement)
   session.pass(session.toServer)
   return true

@@ -1,7 +1,7 @@
 import { unlessAborted } from '@meridian/loop'
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
-import { isCatalogFresh } from '../reads/catalog.ts'
+import { isCatalogFresh } from '../routing/facts/catalog.ts'
 import { TimeSlice } from '../scan/time-slice.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import type { Statement } from '../sql/statements.ts'
@@ -15,7 +15,7 @@ import { cancel, isClientWaiting } from './cancel.ts'
 import { finish, holdCommit } from './commit.ts'
 import { SessionContext } from './context.ts'
 import { leaveFormerHome } from './former-home.ts'
-import { abortedIn, isBusy, holdsResponsesBack, PASSING, resumed } from './phase.ts'
+import { abortedIn, holdsResponsesBack, isBusy, PASSING, resumed } from './phase.ts'
 import { reroute } from './replay/relocation.ts'
 import { lostAhead } from './replay/send-ahead.ts'
 import { takeRequest } from './requests.ts'
@@ -25,6 +25,8 @@ export interface SessionEvents {
   readonly meter: SessionMeter | undefined
   /** Called when a transaction has waited in the proxy, for its tenant's database or for a check of that database. */
   onHeld(ms: number): void
+  /** Called with the name of the reason when a statement is sent to another place than its transaction's database. */
+  onRoute(reason: string): void
   onMove(from: string, to: string): void
   /** @param error undefined if the client or the database has ended it */
   onEnd(error: unknown): void
@@ -51,6 +53,7 @@ export class Session {
       onLoss: (why) => abort(this.#context, why),
       onMove: (left) => this.#moved(left),
       onHeld: (ms) => events.onHeld(ms),
+      onRoute: (reason) => events.onRoute(reason),
       onEnd: (error) => this.end(error),
     })
   }
@@ -224,7 +227,7 @@ export class Session {
     const mayRead = (): boolean =>
       !server.isAsking && !server.hasBackgroundRequest && !this.#isWithheld && !context.hasEnded
     const isConfirmed = (): boolean => {
-      this.#isWithheld = !context.reads.mayPass(server.peer.reader.type)
+      this.#isWithheld = !context.router.mayPass(server.peer.reader.type)
       return !this.#isWithheld
     }
     while (server.peer.reader.advance(toClient) && mayRead() && isConfirmed())

@@ -9,7 +9,7 @@ import { RoutingBoundaries } from './routing-boundaries.ts'
  * client has all responses, so pipelined transactions share one.
  *
  * What the proxy learns while a transaction's first statement still waits, such as its tenant, must survive that idle time. It is
- * therefore kept in `Tenancy` and `ReadCheck`.
+ * therefore kept in `Tenancy` and `SessionRouter`.
  */
 export class Transaction {
   /** The statements after which the route has to be checked again. */

@@ -2,11 +2,11 @@
 // `meridian.key` names the tenant (the "key"), and so chooses the database. And `pg_settings` does not list custom settings,
 // so the proxy must collect their names to carry them along when a session moves.
 
+import { sqlTokens } from '@meridian/postgres/statements'
+import type { SqlToken } from '@meridian/postgres/statements'
 import type { KeyNames } from '../login/key-names.ts'
 import { assignmentsOf, assignmentsOfComment, formOf, isTrue } from './key-forms.ts'
 import type { Assignment } from './key-forms.ts'
-import { sqlTokens } from './tokens.ts'
-import type { SqlToken } from './tokens.ts'
 
 /**
  * How a statement sets the tenant. `assignments`: those that set it, or whose name is a parameter. `refused`: in a way that

@@ -1,6 +1,6 @@
+import type { SqlToken } from '@meridian/postgres/statements'
 import type { KeyNames } from '../login/key-names.ts'
 import { parseBind } from '../wire/bind.ts'
-import type { SqlToken } from './tokens.ts'
 
 // Parses the forms in which an application names its tenant to the proxy: `SET meridian.key = 42`,
 // `SELECT set_config('meridian.key', $1, true)`, and a SQL comment that contains `meridian.key='42'`.

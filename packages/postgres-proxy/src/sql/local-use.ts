@@ -1,5 +1,5 @@
+import { sqlTokens } from '@meridian/postgres/statements'
 import type { Statement } from './statements.ts'
-import { sqlTokens } from './tokens.ts'
 
 const WORDS: readonly string[] = ['notify', 'listen', 'advisory_']
 const BEFORE_TABLE = new Set(['from', 'join', 'into', 'update', 'table', 'only', 'using', 'truncate', 'lock', 'copy'])

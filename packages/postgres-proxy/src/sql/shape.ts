@@ -1,7 +1,7 @@
 // Classifies a SQL text by its transaction control, from the first words of each statement. The proxy uses this shape to
 // know where transactions begin and end, and whether a text can safely be sent again to another database.
 
-import { sqlTokens } from './tokens.ts'
+import { sqlTokens } from '@meridian/postgres/statements'
 
 /** What the statements of one text do to the transaction. */
 export interface SqlShape {

@@ -6,12 +6,13 @@ import { PLACEHOLDER } from '../db/refusal-text.ts'
 import type { RefusalText, Values } from '../db/refusal-text.ts'
 import { STORED_REFUSALS } from '../stored/refusals.ts'
 
-const NAME_TENANT = 'Confine each tenant table to one tenant in WHERE'
-const IN_EACH_REGION = `Or run it in each region, after SET meridian.rows = 'owned', and with WHERE meridian.owns(tenant).`
-const ALLOW_OLDER_ROWS = `Or allow older rows: SET meridian.max_age = '1h'.`
-const SPLIT = 'Use two transactions, or keep the tenants in one region.'
+export const NAME_TENANT = 'Confine each tenant table to one tenant in WHERE'
+export const IN_EACH_REGION = `Or run it in each region, after SET meridian.rows = 'owned', and with WHERE meridian.owns(tenant).`
+export const ALLOW_OLDER_ROWS = `Or allow older rows: SET meridian.max_age = '1h'.`
+export const SPLIT = 'Use two transactions, or keep the tenants in one region.'
 const READ_ALONE = 'Or read the rows with a plain SELECT, in a transaction of its own.'
-const LOCK_ALONE = 'Take and release each advisory lock in a query of its own, such as SELECT pg_advisory_xact_lock($1)'
+export const LOCK_ALONE =
+  'Take and release each advisory lock in a query of its own, such as SELECT pg_advisory_xact_lock($1)'
 const SEE_STATUS = 'See: meridian status'
 const RETRY_OR_STATUS = 'Run the transaction again. If that fails too, see: meridian status'
 const LACKS_TENANTS = 'meridian: {database} keeps no copy of some tenants, and'
@@ -73,6 +74,12 @@ export const REFUSALS = {
     message: OLD_SNAPSHOT,
     hint: '{remedy}',
     remedy: `${NAME_TENANT}, or use \`READ COMMITTED\`. A session with a tenant can also allow older rows with \`meridian.max_age\`.`,
+  },
+  'invalid-max-age': {
+    code: '22023',
+    when: 'The statement uses a tenant table, and `meridian.max_age` is not a time.',
+    message: 'meridian: meridian.max_age is no time',
+    hint: "Use a number and one of ms, s, min, h and d, as in: SET meridian.max_age = '1h'",
   },
   'cursor-setting-changed': {
     code: '0A000',

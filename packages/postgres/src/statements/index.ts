@@ -12,19 +12,9 @@ export { parseCatalog } from './catalog.ts'
 /** @internal */
 export type { Catalog, TableKind } from './catalog.ts'
 /** @internal */
-export { needsOf, USES, usesOf } from './need.ts'
-/** @internal */
-export type { Need } from './need.ts'
-/** @internal */
 export { PER_DATABASE_USES } from './effects.ts'
 /** @internal */
 export type { PerDatabase } from './effects.ts'
-/** @internal */
-export { SeenStatements, shownText } from './seen.ts'
-/** @internal */
-export { TransactionNeeds } from './transaction-needs.ts'
-/** @internal */
-export type { SeenStatement } from './seen.ts'
 /** @internal */
 export { namedBy, settingQueries } from './values.ts'
 /** @internal */
@@ -36,10 +26,14 @@ export { MISSING_RELATION } from './analysis.ts'
 /** @internal */
 export { partsOf } from './parts.ts'
 /** @internal */
-export { forecast } from './forecast.ts'
-/** @internal */
-export type { Forecast, RankedStatement } from './forecast.ts'
-/** @internal */
 export { Probing } from './probe.ts'
 /** @internal */
 export type { ProbedDatabases, Results } from './probe.ts'
+/** @internal */
+export { lockStatementIn } from './lock-statement.ts'
+/** @internal */
+export type { LockStatement } from './lock-statement.ts'
+/** @internal */
+export { sqlTokens } from './tokens.ts'
+/** @internal */
+export type { SqlToken } from './tokens.ts'

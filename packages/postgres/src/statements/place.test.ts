@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { STATEMENT_PLACES } from './allow-list.ts'
 import { Analyzer } from './analyzer.ts'
 import { parseCatalog } from './catalog.ts'
-import { needsOf } from './need.ts'
-import { TransactionNeeds } from './transaction-needs.ts'
+import { needsOf } from '../forecast/need.ts'
+import { TransactionNeeds } from '../forecast/transaction-needs.ts'
 
 // `orders` is a tenant table, `users` a global table, `jobs` a local table, `shown` a view, and `ids` a sequence.
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type { Clock } from '@meridian/loop'
-import type { SeenStatements } from '@meridian/postgres/statements'
+import type { SeenStatements } from '@meridian/postgres/forecast'
 import type { ProxyMeter, ServedKeyspace } from '@meridian/postgres-proxy'
 import type { ReportUsageRequest, UsageRow } from '@meridian/protocol'
 import { countsOf, USAGE_EVERY_MS, UsageTable } from '@meridian/tax'

@@ -1,4 +1,4 @@
-import type { Forecast, RankedStatement } from '@meridian/postgres/statements'
+import type { Forecast, RankedStatement } from '@meridian/postgres/forecast'
 import { counted } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 

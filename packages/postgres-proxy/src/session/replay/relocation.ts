@@ -7,9 +7,9 @@ import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import { refusal as namedRefusal } from '@meridian/postgres/routing'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import { HOME_IS_BEHIND } from '../../reads/admission.ts'
-import type { Reason } from '../../reads/admission.ts'
-import { SETTINGS_SQL } from '../../reads/settings.ts'
+import { HOME_IS_BEHIND } from '../../routing/admission.ts'
+import type { Reason } from '../../routing/admission.ts'
+import { SETTINGS_SQL } from '../../routing/facts/settings.ts'
 import { closeStatement, parseStatement, statement } from '../../server-connection.ts'
 import { localUse } from '../../sql/local-use.ts'
 import { cannotLeave } from '../../sql/obstacles.ts'
@@ -191,7 +191,7 @@ export function relocate(
   const work = async (): Promise<Resumed> => {
     const hasWritten = mayHaveWritten && (await askHasWritten(session))
     await session.step((signal) => undoAttempt(session, isSkipping, signal))
-    const mayTakeSnapshot = !session.reads.settings.keepsSnapshot && ![...statements, current].some(mayChooseMode)
+    const mayTakeSnapshot = !session.router.settings.keepsSnapshot && ![...statements, current].some(mayChooseMode)
     session.reportParameters(before)
     if (hasWritten) return failWith(isOwnedElsewhere ? namedTooLate(undefined) : TENANT_IS_MOVING)
     if (refusal !== undefined && isOwnedElsewhere && watch.mayHaveObstacle) {
@@ -322,7 +322,7 @@ function withCommitCheck(
  * @param isSkipping the database is ignoring messages until the next Sync
  */
 async function undoAttempt(
-  { server, exchange, upstream, reads: { settings } }: SessionContext,
+  { server, exchange, upstream, router: { settings } }: SessionContext,
   isSkipping: boolean,
   signal: AbortSignal,
 ): Promise<void> {

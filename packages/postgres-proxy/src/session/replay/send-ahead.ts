@@ -80,7 +80,7 @@ export const aheadOf =
       return false
     // The read checks see a statement only at its Query or Bind, and this batch may begin with a Parse.
     const first = messagesOf(batch).values().map(session.watch.statementOf).find(Boolean)
-    if (first !== undefined) session.reads.write.noteNamed(session, first)
+    if (first !== undefined) session.router.write.noteNamed(session, first)
     session.transaction.commitRisk.sent(first)
     const question = first?.shape.isAtomic === true ? session.receipt.question() : []
     const onFenceOpen = (): void => {

@@ -2,6 +2,7 @@
 // for `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no copy of tenant 57. So such a transaction is
 // replayed in its present database, as a mixed transaction.
 
+import { staysForGlobalWrite } from '@meridian/postgres/routing'
 import type { Statement } from '../../sql/statements.ts'
 import { CLIENT, Fields } from '../../wire/messages.ts'
 import type { SessionContext } from '../context.ts'
@@ -30,15 +31,9 @@ export function shouldStay(session: SessionContext, sent: readonly Buffer[], isR
   const current = isRefused || watch.statement === undefined ? [] : [watch.statement]
   const statements = [...statementsRunBy(session, sent), ...current]
   const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.analysis ?? [])
-  if (analyses.some(({ locks, homeOnly }) => locks.has('global') || homeOnly !== undefined)) return false
-  // The database does not know of a lock that was undone, or is pipelined behind the global write.
-  if (analyses.some(({ locks }) => locks.has('tenant'))) return true
-  // It has also forgotten a write that ROLLBACK TO has undone, but a replay would repeat it.
-  const writesTenant = analyses.some(({ writes }) => writes.has('tenant'))
-  if (writesTenant && statements.some(({ shape }) => shape.rewinds)) return true
   const homeLacksRows =
     upstream.key === undefined
       ? isRefused && destinations.owners.some(({ address, holdsAll }) => address === home.clientAddress && !holdsAll)
       : !destinations.hasCopyAt(upstream.key, home.clientAddress)
-  return homeLacksRows && analyses.some(({ reach }) => reach !== 'none')
+  return staysForGlobalWrite(analyses, { rewinds: statements.some(({ shape }) => shape.rewinds), homeLacksRows })
 }

@@ -1,0 +1,65 @@
+// Sessions without a tenant read one nearby database, the reading database, which has replicated copies of other regions'
+// tenants. After a transaction in another database, the client must not find an older state there. So the last response of that
+// transaction waits until the copy has caught up, or until readers no longer trust so old a copy.
+
+import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
+import type { Row } from '../server-connection.ts'
+import { COPY_EVERY_MS, SAFE_SHARE } from './facts/copy-watch.ts'
+import type { CopyView } from './facts/copy-watch.ts'
+import type { RoutedSession } from './routed-session.ts'
+
+/** A commit's rows arrive with its response, and are applied a moment later. So its first polls have this interval, ms. */
+const FIRST_POLLS_EVERY_MS = 4
+
+/**
+ * Whether a poll has found the commit of time `atMs` in the copy. The last argument is its receipt: the writer's node name
+ * and LSN.
+ */
+const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean =>
+  view.currentAtMs >= atMs || (view.completeAtMs >= view.polledAtMs && (view.receipts[node] ?? 0) >= Number(lsn))
+
+/** Whether the session is in another database than the reading one, and the proxy's checks are not switched off. */
+export const isOutsideReading = ({ destinations, server }: RoutedSession): boolean =>
+  server.address !== destinations.reading.address && destinations.copyAt(server.address)?.view?.isOn !== false
+
+/**
+ * Waits after a transaction outside the reading database. Afterwards, no session of this region reads the copy without
+ * the commits from before this call, unless its role allows older rows. See `COPY_LEASE`.
+ *
+ * @param allowsOld this session allows older rows, so it needs the commit there even if nobody else reads
+ * @param askReceipt returns the LSN of the session's commit. Without it, only the heartbeats show how recent the copy is
+ * @returns whether the reading database is known to have the commit
+ */
+export async function awaitCopy(
+  session: RoutedSession,
+  allowsOld: boolean,
+  askReceipt?: () => Promise<Row>,
+): Promise<boolean> {
+  const { destinations, upstream } = session
+  const atMs = systemClock.nowMs()
+  // After this time, a copy without the commit is too old for ordinary readers anyway.
+  const endMs = atMs + COPY_LEASE.ageMs / SAFE_SHARE
+  let receipt: Row | undefined
+  for (;;) {
+    const { copy } = destinations.watch(destinations.reading.address ?? session.server.address, upstream.options.login)
+    const { view } = copy
+    if (view !== undefined && view.polledAtMs >= atMs) {
+      // `isOn`: the proxy's checks of reads are enabled. `isUnread`: no proxy relies on this copy now, and any that starts to
+      // will see this commit.
+      if (!view.isOn || hasCommit(view, atMs, receipt ?? [])) return true
+      if (view.isUnread && !(allowsOld && view.state === 'complete')) return false
+    }
+    const nowMs = systemClock.nowMs()
+    const leftMs = endMs - nowMs
+    if (leftMs <= 0) return false
+    const hasJustMissed = receipt !== undefined && (view?.polledAtMs ?? 0) >= atMs && nowMs - atMs < COPY_EVERY_MS
+    // A copy that is not complete needs no receipt, which may cost a round trip.
+    if (askReceipt !== undefined && receipt === undefined && view?.isOn === true && view.state === 'complete')
+      receipt = await askReceipt()
+    else if (hasJustMissed)
+      await copy.next('writer', nowMs - FIRST_POLLS_EVERY_MS, FIRST_POLLS_EVERY_MS, session.ended.signal)
+    else await copy.next('writer', atMs, Math.min(leftMs, COPY_EVERY_MS), session.ended.signal)
+    session.ended.signal.throwIfAborted()
+  }
+}

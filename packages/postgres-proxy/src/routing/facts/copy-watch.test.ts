@@ -1,0 +1,42 @@
+import { describe, expect, it } from 'vitest'
+import { isCurrent, viewAfter } from './copy-watch.ts'
+
+describe('a copy lease', () => {
+  const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
+  const polled = {
+    isOn: true,
+    state: 'complete',
+    ageMs: 500,
+    isLeased: true,
+    isUnread: false,
+    purges: 0,
+    receipts: {},
+  } as const
+  const leased = viewAfter(NEVER, polled, 10_000)
+  const moving = viewAfter(leased, { ...polled, state: 'coming', ageMs: null, isLeased: false }, 10_500)
+  const outdated = viewAfter(NEVER, { ...polled, isLeased: false }, 10_000)
+  const old = viewAfter(leased, { ...polled, ageMs: 60_000, isLeased: false }, 69_500)
+
+  it.each([
+    ['counts from the echo', leased, 11_400, 2_000, -Infinity, true],
+    ['ends before the age, for the drift of clocks', leased, 11_490, 2_000, -Infinity, false],
+    ['bridges a move', moving, 11_400, 2_000, -Infinity, true],
+    ['is not given while writers do not wait', outdated, 10_000, 2_000, -Infinity, false],
+    ['is stricter for a role that asks for it', leased, 10_000, 100, -Infinity, false],
+    ['lasts for a role that allows old rows', old, 70_000, 3_600_000, -Infinity, true],
+    ['but not without its own write', old, 70_000, 3_600_000, 20_000, false],
+    ['nor without a recent poll of a complete copy', moving, 12_000, 3_600_000, -Infinity, false],
+  ])('%s', (_, view, nowMs, maxAgeMs, floorMs, wanted) => {
+    expect(isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs, floorMs })).toBe(wanted)
+  })
+
+  it.each([
+    ['is renewed by the receipts of all sources', { us: 7, ap: 9 }, 500, 9_900],
+    ['but not before the last one is applied', { us: 7, ap: 8 }, 500, 9_500],
+    ['nor if a source has given none', { us: 7, ap: 9, sa: 1 }, 500, 9_500],
+    ['nor while the copy is incomplete', { us: 7, ap: 9 }, null, -Infinity],
+  ])('%s', (_, receipts, ageMs, wanted) => {
+    const expected = [{ atMs: 9_900, lsns: new Map(Object.entries({ us: 7, ap: 9 })) }]
+    expect(viewAfter(NEVER, { ...polled, receipts, ageMs }, 10_000, expected).leasedAtMs).toBe(wanted)
+  })
+})

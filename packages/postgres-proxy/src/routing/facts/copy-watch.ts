@@ -1,0 +1,263 @@
+// A database holds the tenants that it owns, and logically replicated copies of others. A query over all tenants would
+// silently miss rows if a copy were incomplete or far behind. So the proxy polls each database for the state of its copy. A
+// recent poll that found the copy complete and recent enough is a copy lease, under which such queries may run.
+
+import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
+import type { CopyStatus } from '@meridian/postgres'
+import { CATALOG_FINGERPRINT_SQL } from '@meridian/postgres/statements'
+import type { Row } from '../../server-connection.ts'
+import { VisibleCommits } from './visible-commits.ts'
+
+/** The clocks of the proxy and of the database may each be wrong by 1 %. */
+export const SAFE_SHARE = 0.98
+/** How long the result of a poll stays valid, ms. */
+const POLL_VALID_MS = COPY_LEASE.ageMs * SAFE_SHARE
+/** The interval between polls while a statement or a commit waits, ms. */
+export const COPY_EVERY_MS = 20
+/** While there are sessions, the fingerprint of the catalog is read so often. A migration makes it due at once. */
+const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
+
+/** What the polls of one database have shown. Its times are by `systemClock`. */
+export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
+  /** When the last poll was sent. */
+  readonly polledAtMs: number
+  /** When the proxy sent the last poll that found the copy complete. A move interrupts completeness for a moment. */
+  readonly completeAtMs: number
+  /** The copy had all commits from before this time. */
+  readonly currentAtMs: number
+  /** Like `currentAtMs`, but only from polls at which writers knew that the copy is being read, and so waited for it. */
+  readonly leasedAtMs: number
+}
+
+/** A period in which the database purges no copied rows. */
+export interface Era {
+  untilMs: number
+  isOver: boolean
+}
+
+/** A value that changes whenever the database's schema does, and when it was read. */
+export interface CatalogFingerprint {
+  readonly text: string
+  readonly atMs: number
+}
+
+/** What a statement asks of a copy. */
+export interface Demand {
+  /** When the statement arrived. */
+  readonly sinceMs: number
+  readonly maxAgeMs: number
+  /** The statement must see all commits before this time, whatever age it allows. */
+  readonly floorMs: number
+}
+
+/** For each source database, by its node name: an LSN that covers all its commits from before `atMs`. */
+export interface ExpectedReceipts {
+  readonly atMs: number
+  readonly lsns: ReadonlyMap<string, number>
+}
+
+const EXPECTED_MAX = 256
+const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
+/** The view of a database whose Meridian schema is too old to report on its copy. */
+const UNCHECKED: CopyView = {
+  ...NEVER,
+  isOn: false,
+  state: 'owner',
+  isUnread: true,
+  receipts: {},
+  polledAtMs: Infinity,
+  completeAtMs: Infinity,
+}
+
+/** Whether the copy is complete and recent enough for a statement at `nowMs`. */
+export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
+  // A session that allows older rows than the default does not rely on writers having waited for this copy.
+  const atMs = maxAgeMs > COPY_LEASE.ageMs ? view.currentAtMs : view.leasedAtMs
+  return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
+}
+
+/** Whether a database has a copy lease of the default age, so that it follows all other databases. */
+export function hasCopyLease(view: CopyView | undefined): boolean {
+  const nowMs = systemClock.nowMs()
+  return (
+    view !== undefined && isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs: COPY_LEASE.ageMs, floorMs: -Infinity })
+  )
+}
+
+/** Returns the view after a poll. @param expected receipts that may prove the copy newer than its heartbeats do, oldest first */
+export function viewAfter(
+  before: typeof NEVER,
+  status: CopyStatus,
+  sentAtMs: number,
+  expected: readonly ExpectedReceipts[] = [],
+): CopyView {
+  const { isOn, state, isUnread, receipts, ageMs } = status
+  const { completeAtMs, currentAtMs, leasedAtMs } = before
+  const seen = {
+    isOn,
+    checksNamed: isOn && status.checksNamed === true,
+    state,
+    isUnread,
+    receipts,
+    polledAtMs: sentAtMs,
+  }
+  // An incomplete copy has no age.
+  if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
+  // Receipts count only if every database that the copy follows has given one.
+  const sources = Object.entries(receipts)
+  const applied = expected.findLast(
+    ({ lsns }) => sources.length > 0 && sources.every(([node, lsn = 0]) => lsn >= (lsns.get(node) ?? Infinity)),
+  )
+  const atMs = Math.max(sentAtMs - ageMs, Math.min(sentAtMs, applied?.atMs ?? -Infinity))
+  return {
+    ...seen,
+    completeAtMs: sentAtMs,
+    currentAtMs: Math.max(currentAtMs, atMs),
+    leasedAtMs: status.isLeased ? Math.max(leasedAtMs, atMs) : leasedAtMs,
+  }
+}
+
+/** Sends a query on the proxy's own monitoring connection to the database. */
+export type Ask = (sql: string, onRow: (row: Row, sentAtMs: number) => void) => void
+
+/** Keeps the copy lease of one database. */
+export class CopyWatch {
+  /** What the polls have shown. Undefined before the first result. */
+  view: CopyView | undefined
+  era: Era = { untilMs: -Infinity, isOver: false }
+  /** Whether the last poll found that commits wait for another region. */
+  isSynchronous = false
+  readonly visibleCommits: VisibleCommits
+  readonly #ask: Ask
+  readonly #listeners = new Set<() => void>()
+  #expected: readonly ExpectedReceipts[] = []
+  #isInstalled = false
+  #unchecked = 0
+  #hasWriter = false
+  #needsFingerprint = false
+  #purges: number | undefined
+  #askedAtMs = -Infinity
+  #ownershipStaleAtMs = -Infinity
+  #fingerprint: CatalogFingerprint | undefined
+  #fingerprintWantedAtMs = -Infinity
+
+  constructor(ask: Ask) {
+    this.#ask = ask
+    this.visibleCommits = new VisibleCommits(ask)
+  }
+
+  /** Whether the database owns every tenant, and no move has begun to take one away since the last poll. */
+  get ownsAll(): boolean {
+    const { view } = this
+    return view?.state === 'owner' && view.completeAtMs >= view.polledAtMs && view.polledAtMs > this.#ownershipStaleAtMs
+  }
+
+  /** Returns the catalog's fingerprint, if a poll has read it since `sinceMs`. Later polls keep reading it. */
+  fingerprint(nowMs: number, sinceMs = nowMs - FINGERPRINT.countsMs): CatalogFingerprint | undefined {
+    this.#fingerprintWantedAtMs = nowMs
+    const isKnown = this.#fingerprint !== undefined && this.#fingerprint.atMs >= sinceMs
+    this.#needsFingerprint ||= !isKnown
+    return isKnown ? this.#fingerprint : undefined
+  }
+
+  /** Sends the periodic poll. Until the database is known to have the polling function, it asks for that first. */
+  renew(): void {
+    const isDue = systemClock.nowMs() - (this.#fingerprint?.atMs ?? -Infinity) > FINGERPRINT.everyMs
+    if (this.#isInstalled) return this.#poll(isDue)
+    this.#ask(COPY_LEASE.isInstalledSql, ([answer]) => {
+      if (answer === 'f' && isDue) this.#readFingerprint()
+      if (answer === 'f') return this.#publish(UNCHECKED)
+      this.#isInstalled = true
+      this.#poll(true)
+    })
+  }
+
+  /** Lets the next polls look for these receipts. Not for the reading database, whose writers know only of the heartbeats. */
+  expect(receipts: ExpectedReceipts): void {
+    this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipts]
+    if (this.#isInstalled) this.#poll(false)
+  }
+
+  /** Counts a statement that ran only because the read checks are off. The next poll reports the count to the database. */
+  countUnchecked(): void {
+    this.#unchecked++
+  }
+
+  /** Forgets the fingerprint, because the schema may be changing. */
+  forgetFingerprint(): void {
+    this.#fingerprint = undefined
+  }
+
+  /** Notes that some tenants are about to leave the database, so `ownsAll` needs a new poll. */
+  doubt(): void {
+    this.#ownershipStaleAtMs = systemClock.nowMs()
+  }
+
+  /** Invalidates the view, because the monitoring connection has ended. */
+  end(): void {
+    this.era.isOver = true
+    this.#isInstalled = false
+    this.view = undefined
+  }
+
+  /**
+   * Polls, unless a poll was sent just now and after `sinceMs`. Resolves at the next result, or after `ms`.
+   *
+   * @param who whether a statement or a commit is waiting
+   */
+  next(who: 'reader' | 'writer', sinceMs: number, ms: number, signal: AbortSignal): Promise<void> {
+    const isDue = this.#askedAtMs < sinceMs || systemClock.nowMs() - this.#askedAtMs >= COPY_EVERY_MS
+    this.#hasWriter ||= who === 'writer'
+    if (this.#isInstalled && isDue) this.#poll(this.#needsFingerprint)
+    else if (this.#needsFingerprint && isDue) this.#readFingerprint()
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer)
+        signal.removeEventListener('abort', wake)
+        this.#listeners.delete(wake)
+        resolve()
+      }
+      const timer = setTimeout(wake, signal.aborted ? 0 : ms)
+      signal.addEventListener('abort', wake)
+      this.#listeners.add(wake)
+    })
+  }
+
+  #poll(mayReadFingerprint: boolean): void {
+    this.#askedAtMs = systemClock.nowMs()
+    if (mayReadFingerprint) this.#readFingerprint()
+    this.#ask(COPY_LEASE.pollSql(this.#hasWriter, this.#unchecked), ([json = '', isSynchronous], sentAtMs) => {
+      this.isSynchronous = isSynchronous === 't'
+      this.#note(JSON.parse(json) as CopyStatus, sentAtMs)
+    })
+    this.#unchecked = 0
+    this.#hasWriter = false
+  }
+
+  #readFingerprint(): void {
+    this.#askedAtMs = systemClock.nowMs()
+    this.#needsFingerprint = false
+    if (this.#askedAtMs - this.#fingerprintWantedAtMs < FINGERPRINT.wantedMs)
+      this.#ask(CATALOG_FINGERPRINT_SQL, ([text = ''], atMs) => void (this.#fingerprint = { text, atMs }))
+  }
+
+  #note(status: CopyStatus, sentAtMs: number): void {
+    // `purges` changes when the database deletes copied rows. Earlier polls then say nothing about the copy.
+    const isSame = status.purges === this.#purges
+    if (!isSame) {
+      this.era.isOver = true
+      this.era = { untilMs: -Infinity, isOver: false }
+    }
+    this.#purges = status.purges
+    this.era.untilMs = sentAtMs + POLL_VALID_MS
+    const view = viewAfter((isSame && this.view) || NEVER, status, sentAtMs, this.#expected)
+    this.#expected = this.#expected.filter(({ atMs }) => atMs > view.currentAtMs)
+    this.#publish(view)
+  }
+
+  #publish(view: CopyView): void {
+    this.view = view
+    for (const wake of this.#listeners) wake()
+  }
+}

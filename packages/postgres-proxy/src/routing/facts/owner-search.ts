@@ -1,0 +1,55 @@
+// If one tenant is restricted to eu-west and another to us-east, no database has all rows. A statement such as
+// `SELECT * FROM events WHERE slug = $1` can still be answered: its transaction visits one owner after the other, until a
+// look-up (a query for the tenant of the row with that key) finds the row. The statement finds no row only if the databases
+// that lacked it own all tenants between them. Probes, which ask all owners at once, go first. This search serves what they cannot, such
+// as tables with row-level security, because it has the session's settings.
+
+import { holds, union } from '@meridian/postgres'
+import type { Owned } from '@meridian/postgres/routing'
+import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
+import type { KeyRange } from '@meridian/topology'
+import type { RoutedSession } from '../routed-session.ts'
+import { ALL_KEYS } from './owners.ts'
+import type { Found } from './owners.ts'
+
+/** The search for the rows of one statement. It lasts across the replays of its transaction. */
+export class OwnerSearch {
+  #lookUps = ''
+  /** The ranges that each database owned when it lacked the rows, by its address. */
+  readonly #lacking = new Map<string, readonly KeyRange[]>()
+
+  /**
+   * Notes that the session's database lacks a row. Returns the next owner to ask as `elsewhere`, `here` if the statement has
+   * no rows anywhere, `moving` if some tenants could not be asked, and `missing` if that cannot be known.
+   *
+   * @param seesAllRows no privilege or policy can have hidden a row from the look-ups
+   */
+  next(
+    session: RoutedSession,
+    { pins }: StatementAnalysis,
+    named: Named,
+    found: Found,
+    seesAllRows: boolean,
+  ): Owned | 'moving' {
+    const { destinations, server, upstream } = session
+    if (named.tenants.length > 0 || named.lookUps.some((sql) => found.get(sql) !== undefined))
+      return { owner: 'missing' }
+    const lookUps = named.lookUps.join('\0')
+    if (lookUps !== this.#lookUps) this.#lacking.clear()
+    this.#lookUps = lookUps
+    this.#lacking.set(
+      server.address,
+      seesAllRows ? destinations.watch(server.address, upstream.options.login).owned : [],
+    )
+    const next = destinations.owners.find(({ address }) => !this.#lacking.has(address))
+    if (next !== undefined) return { owner: 'elsewhere', key: next.key }
+    // A new row whose parent does not exist yet may belong to a tenant that this database must not store.
+    if (!seesAllRows || pins.some(({ isInserted }) => isInserted)) return { owner: 'missing' }
+    return holds(union([...this.#lacking.values()].flat()), ALL_KEYS) ? { owner: 'here' } : 'moving'
+  }
+
+  /** Ends the search if this is its statement, which is being sent or refused now. */
+  end(named: Named | undefined): void {
+    if (named?.lookUps.join('\0') === this.#lookUps) this.#lacking.clear()
+  }
+}

@@ -1,0 +1,181 @@
+// Fetches the facts that `route` asks for, and keeps them until their statement has been sent or refused. A statement names a
+// tenant directly (`WHERE tenant = $1`), or by a row's key (`WHERE id = $1`), which needs a look-up: a query for that row's
+// tenant. Probes are queries with the statement's own conditions. The home is the database that owns the global tables.
+
+import { systemClock } from '@meridian/loop'
+import type { Ask, Facts, Owned, ProbeExtent } from '@meridian/postgres/routing'
+import { namedBy } from '@meridian/postgres/statements'
+import type { Named, PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
+import { OBSTACLES_SQL, obstaclesOf } from '../../sql/obstacles.ts'
+import { HOME_IS_BEHIND } from '../admission.ts'
+import type { Admission } from '../admission.ts'
+import type { Confirmation } from '../result-gate.ts'
+import type { RouterView, Subject } from '../router-view.ts'
+import { hasReusableKey, namesOnly, NONE, ownerOf, parametersOf } from './owners.ts'
+import type { Found } from './owners.ts'
+import { askProbes, placeOf } from './probes.ts'
+import type { Probed } from './probes.ts'
+import { ask, askValues, lookUp } from './queries.ts'
+import { SETTINGS_SQL } from './settings.ts'
+
+export class PendingStatement {
+  /** When the statement arrived. */
+  readonly sinceMs: number = systemClock.nowMs()
+  readonly #router: RouterView
+  #named: Named | undefined
+  #found: Found | undefined
+  /** The database's copy of other owners' tenants had every earlier commit when `#found` was looked up. */
+  #isFoundLatest = false
+  #visibleRows: Facts['answers']['visibleRows']
+  #probed: Partial<Record<ProbeExtent, Probed>> | undefined
+  #obstacles: readonly string[] | undefined
+  #confirmedUses: readonly PerDatabase[] | undefined
+  #isShadowed: boolean | undefined
+  #isHomeCurrent = false
+
+  constructor(router: RouterView) {
+    this.#router = router
+  }
+
+  /** The tenants and keys that the statement names, if its route has needed them. */
+  get named(): Named | undefined {
+    return this.#named
+  }
+
+  /** Returns what must hold before the client gets a result that relies on these probes. */
+  confirmationOf(extent: ProbeExtent): Confirmation | undefined {
+    return this.#probed?.[extent]?.confirmation
+  }
+
+  /** Forgets what the database has said about rows, because the transaction has another database or snapshot now. */
+  forgetRows(): void {
+    this.#found = this.#visibleRows = this.#probed = undefined
+  }
+
+  /** Returns the answers that still hold. @param hasLatest the database has every commit from before the statement arrived */
+  answers(subject: Subject, hasLatest: boolean): Facts['answers'] {
+    const { session } = this.#router
+    const { destinations, server, tenancy } = session
+    // A row that an earlier look-up missed may have arrived since.
+    if (hasLatest && !this.#isFoundLatest && this.#found?.values().some((tenant) => tenant === undefined))
+      this.#found = undefined
+    // An incomplete list of tenants can only choose another database.
+    const isSpent = (probed?: Probed): boolean =>
+      probed?.isOnlyRoute === true && placeOf(session, probed.tenants).owner === 'here'
+    if (isSpent(this.#probed?.local) || isSpent(this.#probed?.remote)) this.#probed = undefined
+    return {
+      underSettings: () => {
+        const narrowed = this.#narrow(subject)
+        return Array.isArray(narrowed) ? undefined : narrowed.analysis
+      },
+      namesOnlySessionTenant: (part) =>
+        tenancy.current !== undefined && namesOnly(this.#name(subject, part), tenancy.current, destinations),
+      ownerOf: (part) => ownerOf(this.#name(subject, part), this.#foundFor(part), server.address, destinations),
+      visibleRows: this.#visibleRows,
+      nextOwner: undefined,
+      probed: (extent) => {
+        const probed = this.#probed?.[extent]
+        return probed && { ...placeOf(session, probed.tenants), isConclusive: probed.tenants !== undefined }
+      },
+      obstacles: this.#obstacles,
+      confirmedUses: this.#confirmedUses,
+      isShadowed: this.#isShadowed,
+      keepsOwnLocks: session.locks.keepsOwnLocks,
+    }
+  }
+
+  /** Notes that the session's database lacks a row that the statement names, and returns the owner to ask next. */
+  searchNextOwner(part: StatementAnalysis): Owned | 'moving' {
+    const { session, transaction } = this.#router
+    if (this.#named === undefined) return { owner: 'missing' }
+    return transaction.search.next(session, part, this.#named, this.#foundFor(part), this.#visibleRows === 'all')
+  }
+
+  /** Makes the statement wait for the answer to a question. */
+  ask(question: Ask, subject: Subject, facts: Facts): Admission {
+    const [router, { view, analyzed }] = [this.#router, subject]
+    const { session, settings, transaction } = router
+    const { possibleUses = [], shadowedSql = '' } = analyzed.analysis
+    switch (question.reason) {
+      case 'settings':
+        return ask(router, SETTINGS_SQL, [], ([row = []]) => settings.note(row))
+      case 'setting-values': {
+        const queries = this.#narrow(subject)
+        return askValues(router, Array.isArray(queries) ? queries : [])
+      }
+      case 'lock-settings':
+        // The query takes the snapshot of an open transaction.
+        if (facts.transaction.isOpen && subject.checksRows && view !== undefined) transaction.useSnapshot(view)
+        return session.locks.askSettings()
+      case 'obstacles':
+        return ask(router, OBSTACLES_SQL, [], (rows) => void (this.#obstacles = obstaclesOf(rows, session.watch)))
+      case 'possible-uses':
+        return lookUp(
+          router,
+          possibleUses.map(({ unless }) => unless),
+          (results) => {
+            this.#confirmedUses = possibleUses.flatMap(({ use }, at) => (results[at] === undefined ? use : []))
+          },
+        )
+      case 'shadowing':
+        return lookUp(router, [shadowedSql], ([result]) => void (this.#isShadowed = result !== undefined))
+      case 'keys':
+        return this.#lookUpKeys(facts.database)
+      case 'visible-rows':
+        return lookUp(
+          router,
+          [...new Set(question.part.pins.flatMap(({ key }) => key?.mayHideSql ?? []))],
+          (mayHide) => {
+            this.#visibleRows = mayHide.includes(undefined) ? 'none' : mayHide.includes('true') ? 'some' : 'all'
+          },
+        )
+      case 'probes':
+        return askProbes(router, subject, question, facts, (probed) => {
+          this.#probed = { ...this.#probed, [question.extent]: probed }
+        })
+      case 'next-owner':
+        throw new Error('the next owner was asked for twice')
+    }
+  }
+
+  /** Makes the statement wait until the home has this database's commits. Returns undefined if it is known to have them. */
+  awaitHome(): Admission | undefined {
+    if (this.#isHomeCurrent) return undefined
+    const { session } = this.#router
+    const until = async (): Promise<void> => {
+      this.#isHomeCurrent = await session.isHomeCurrent(session.destinations.homeKey)
+      if (!this.#isHomeCurrent) throw HOME_IS_BEHIND
+    }
+    return { kind: 'wait', until }
+  }
+
+  #lookUpKeys(database: Facts['database']): Admission {
+    const [lookUps, isCurrent] = [this.#named?.lookUps ?? [], database.isCurrent()]
+    return lookUp(this.#router, lookUps, (tenants) => {
+      this.#found = new Map(lookUps.map((sql, at) => [sql, tenants[at]]))
+      this.#isFoundLatest = database.hasLatest
+      if (isCurrent) for (const [sql, tenant] of this.#found) this.#router.transaction.remember(sql, tenant)
+    })
+  }
+
+  /** Returns the analysis under the session's settings, or the queries for the settings that are not known. */
+  #narrow({ analyzed }: Subject): ReturnType<RouterView['values']['apply']> {
+    const { session, values } = this.#router
+    const fingerprint = session.destinations.copyAt(session.server.address)?.fingerprint(systemClock.nowMs())
+    return values.apply(analyzed, fingerprint?.text)
+  }
+
+  #name({ statement, analyzed }: Subject, part: StatementAnalysis): Named | undefined {
+    const { session, values } = this.#router
+    const parameters = part.pins.length === 0 ? [] : parametersOf(session, statement)
+    return (this.#named = namedBy({ analysis: part, literals: analyzed.literals }, parameters, values.answers))
+  }
+
+  /** Outside the database that has made them, the look-ups of earlier statements save a query. */
+  #foundFor(part: StatementAnalysis): Found {
+    const { session, transaction } = this.#router
+    if (this.#found !== undefined || transaction.found === undefined) return this.#found ?? NONE
+    const isReading = session.server.address === session.destinations.reading.address
+    return isReading || hasReusableKey(part) ? NONE : transaction.found
+  }
+}

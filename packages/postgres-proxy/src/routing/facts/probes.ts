@@ -1,0 +1,180 @@
+// Finds the tenants of a statement whose values name none, in a database that has no current copy of all tenants. Probes, which
+// are queries with the statement's own conditions, return the tenants whose rows it can reach. If this database owns them all,
+// the statement runs here, even after a write. If one other does, the statement goes there, and is probed again.
+
+import { LinkedAbort, systemClock } from '@meridian/loop'
+import { COPY_LEASE, holds, union } from '@meridian/postgres'
+import { refusal } from '@meridian/postgres/routing'
+import type { Ask, Facts, Owned } from '@meridian/postgres/routing'
+import { Probing } from '@meridian/postgres/statements'
+import type { AnalyzedText, Bound, ProbedDatabases, Results } from '@meridian/postgres/statements'
+import { messageOf } from '@meridian/topology'
+import { LoginRefused, PasswordsDiffer } from '../../login/refusals.ts'
+import { statement as question } from '../../server-connection.ts'
+import { asBytes, IN_TRANSACTION } from '../../wire/messages.ts'
+import { refusalError, SqlError } from '../../wire/sql-error.ts'
+import type { Admission } from '../admission.ts'
+import type { Confirmation } from '../result-gate.ts'
+import type { RoutedSession } from '../routed-session.ts'
+import type { RouterView, Subject } from '../router-view.ts'
+import { ALL_KEYS, lookUpList, NONE, ownerOf, parametersOf, tenantIn } from './owners.ts'
+import { queryInSession } from './queries.ts'
+
+/** The pause before owners that could not answer are asked again, ms. */
+const AGAIN_MS = 100
+const SET_ROLE = `select set_config('role', $1, true)`
+
+export interface Probed {
+  /** The tenants whose rows the statement can reach. Undefined if they could be any. */
+  readonly tenants: readonly string[] | undefined
+  /** What must hold before the client gets the statement's result. */
+  readonly confirmation?: Confirmation
+  /** The list may be incomplete, and only chooses another database. */
+  readonly isOnlyRoute?: boolean
+}
+
+const UNKNOWN: Probed = { tenants: undefined }
+
+type Question = Extract<Ask, { reason: 'probes' }>
+
+/** Some owner cannot answer a probe at the moment. */
+class Unanswered extends Error {}
+
+/** Makes a statement wait for its probes. If an owner cannot be asked, the wait ends without a result, and later with an error. */
+export function askProbes(
+  router: RouterView,
+  { statement, analyzed }: Subject,
+  asked: Question,
+  facts: Facts,
+  onResult: (probed: Probed) => void,
+): Admission {
+  const { session } = router
+  const parameters = parametersOf(session, statement).map((each) => ({
+    ...each,
+    value: each.value && Buffer.from(each.value),
+  }))
+  const until = async (signal: AbortSignal): Promise<void> => {
+    try {
+      onResult(await probe(router, { ...analyzed, analysis: asked.part }, parameters, asked, signal))
+    } catch (error) {
+      if (!(error instanceof Unanswered)) throw error
+      if (facts.statement.isOverdue()) throw refusalError(refusal('probe-unanswered', { cause: error.message }))
+      await session.destinations.changed(AGAIN_MS, signal)
+    }
+  }
+  return { kind: 'wait', until }
+}
+
+/** Returns where the tenants that probes have found are owned. */
+export function placeOf({ server, destinations }: RoutedSession, tenants: readonly string[] | undefined): Owned {
+  try {
+    return ownerOf(tenants && { tenants: [...tenants], lookUps: [] }, NONE, server.address, destinations)
+  } catch (error) {
+    // A column of a global table may have a value that is no valid tenant.
+    if (error instanceof SqlError) return { owner: 'unknown' }
+    throw error
+  }
+}
+
+async function probe(
+  router: RouterView,
+  analyzed: AnalyzedText,
+  parameters: readonly Bound[],
+  { extent, mayGo }: Question,
+  signal: AbortSignal,
+): Promise<Probed> {
+  const [{ session, settings }, { analysis }] = [router, analyzed]
+  let role: string | undefined
+  const askHere = async (queries: readonly string[]): Promise<Results> => {
+    const list = lookUpList([...queries, 'select current_user'])
+    const results = (await queryInSession(router, COPY_LEASE.lookUpSql, [list])).map((row) => tenantIn(row))
+    role = results.pop()
+    return results
+  }
+  const askAt: AskAt = async (address, queries) => {
+    const ask = async (limit: AbortSignal): Promise<Results> => {
+      using either = new LinkedAbort(limit, signal)
+      const statements = [
+        question(SET_ROLE, [asBytes(role ?? '')]),
+        question(COPY_LEASE.lookUpSql, [lookUpList(queries)]),
+      ]
+      const rows = await session.destinations.probes.ask(
+        address,
+        session.upstream.options.login,
+        statements,
+        either.signal,
+      )
+      return rows.slice(1).map((row) => tenantIn(row))
+    }
+    return session.step(ask).catch((error: unknown) => {
+      throw error instanceof LoginRefused ? error : new Unanswered(messageOf(error), { cause: error })
+    })
+  }
+  // The other owners are asked as the session's present role.
+  if (extent === 'remote') await askHere([])
+  const databases: ProbedDatabases = {
+    askHere,
+    askOthers: extent === 'remote' ? (queriesFor) => askOwners(session, queriesFor, askAt) : undefined,
+    areHere: (tenants) => placeOf(session, tenants).owner === 'here',
+    canGoTo: (tenants) => mayGo && placeOf(session, tenants).owner !== 'unknown',
+  }
+  const probing = new Probing(analyzed, parameters, databases)
+  const tenants = await probing.findTenants()
+  if (probing.isOnlyRoute) return { tenants, isOnlyRoute: true }
+  const keepsSnapshot = settings.keepsSnapshot && !session.exchange.isIdle
+  if (tenants === undefined || !probing.hasFollowedJoins || keepsSnapshot) return { tenants }
+  // Outside a transaction block, a write has committed before its tenants could be confirmed.
+  if (analysis.writes.size > 0 && session.exchange.status !== IN_TRANSACTION)
+    return analysis.probePlan?.hasOnlyTarget === true && analysis.writes.size === 1 ? { tenants } : UNKNOWN
+
+  const { address } = session.server
+  const askBeside = (queries: readonly string[]): Promise<Results> => askAt(address, queries)
+  const confirm = async (): Promise<boolean> => {
+    if (await probing.isUnchanged(askBeside)) return true
+    const again = probing.again({ ...databases, askHere: askBeside, canGoTo: () => false })
+    return placeOf(session, await again.findTenants()).owner === 'here'
+  }
+  const confirmation = (): Promise<boolean> => confirm().catch(() => false)
+  // A confirmation would fail at each retry if the database has no free connection, or if it depends on rows that this
+  // transaction has deleted, which another connection still sees.
+  const isDoubtful =
+    session.recorder.hasWritten || !session.destinations.probes.isConnected(address, session.upstream.options.login)
+  const isHopeless = isDoubtful && databases.areHere(tenants) && !(await confirm().catch(unlessLoginFailed))
+  return isHopeless ? UNKNOWN : { tenants, confirmation }
+}
+
+/** Rethrows a failed login, which says nothing about the statement, and so must not lead to a permanent refusal. */
+function unlessLoginFailed(error: unknown): false {
+  if (error instanceof LoginRefused || (error instanceof Unanswered && error.cause instanceof PasswordsDiffer))
+    throw error
+  return false
+}
+
+type AskAt = (address: string, queries: readonly string[]) => Promise<Results>
+
+/** Asks all other owners at once. Their results count only if they and this database own all tenants between them. */
+async function askOwners(
+  { destinations, server, upstream }: RoutedSession,
+  queriesFor: Parameters<NonNullable<ProbedDatabases['askOthers']>>[0],
+  askAt: AskAt,
+): Promise<Results[]> {
+  const owners = destinations.owners.map(({ address }) => {
+    const watch = destinations.watch(address, upstream.options.login)
+    return { address, watch, ranges: watch.owned, version: String(watch.version) }
+  })
+  const unavailable = new Unanswered('some tenants are moving or unavailable')
+  if (!holds(union(owners.flatMap(({ ranges }) => ranges)), ALL_KEYS)) throw unavailable
+  const others = owners.filter(({ address }) => address !== server.address)
+  const results = await Promise.all(
+    others.map(async ({ address, ranges, version }) => {
+      // The same version of the fence shows that the database owned these ranges in the snapshot of the probes.
+      const [seen, ...rest] = await askAt(address, ['select version from meridian.fence', ...queriesFor(ranges)])
+      if (seen !== version) throw unavailable
+      return rest
+    }),
+  )
+  const nowMs = systemClock.nowMs()
+  if (owners.some(({ watch, version }) => String(watch.version) !== version || !watch.hasWriteLeasesAt(nowMs)))
+    throw unavailable
+  return results
+}

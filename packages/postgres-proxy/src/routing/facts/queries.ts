@@ -1,0 +1,56 @@
+// The queries by which the proxy learns a fact before it routes a statement. They run in the client's session and transaction,
+// whose privileges and rows they need.
+
+import { COPY_LEASE } from '@meridian/postgres'
+import { messageOf } from '@meridian/topology'
+import { statement as question } from '../../server-connection.ts'
+import type { Row } from '../../server-connection.ts'
+import { SqlError, SQLSTATE } from '../../wire/sql-error.ts'
+import type { Admission } from '../admission.ts'
+import type { RouterView } from '../router-view.ts'
+import { lookUpList, tenantIn } from './owners.ts'
+
+/** Makes the statement wait for a query. */
+export function ask(
+  router: RouterView,
+  sql: string,
+  values: readonly string[],
+  onRows: (rows: Row[]) => void,
+): Admission {
+  const until = async (): Promise<void> => {
+    if (!router.session.hasFailed) onRows(await queryInSession(router, sql, values))
+  }
+  return { kind: 'wait', until }
+}
+
+/** Makes the statement wait for several queries, which share one round trip. Each gives one text, or no row. */
+export function lookUp(
+  router: RouterView,
+  queries: readonly string[],
+  onResults: (results: (string | undefined)[]) => void,
+): Admission {
+  return ask(router, COPY_LEASE.lookUpSql, [lookUpList(queries)], (rows) => onResults(rows.map((row) => tenantIn(row))))
+}
+
+/** Makes the statement wait for the values of the settings that may name its tenant. */
+export function askValues(router: RouterView, queries: readonly string[]): Admission {
+  return lookUp(router, queries, (results) => router.values.note(queries, results))
+}
+
+/** No response may be outstanding. */
+export function queryInSession(
+  { session, transaction }: RouterView,
+  sql: string,
+  values: readonly string[],
+): Promise<Row[]> {
+  const { exchange, server, destinations } = session
+  if (exchange.isIdle) return session.step((signal) => server.ask([question(sql, values)], signal))
+  const view = destinations.copyAt(server.address)?.view
+  if (view !== undefined) transaction.noteSnapshot(view)
+  return session.step((signal) => server.peek(sql, values, signal)).catch(unanswered)
+}
+
+/** Ends the session after a query of the proxy has failed inside the client's transaction, which closes the connection. */
+function unanswered(error: unknown): never {
+  throw new SqlError(SQLSTATE.connectionFailure, `the database did not answer the proxy: ${messageOf(error)}`)
+}

@@ -1,0 +1,72 @@
+// A statement that is forwarded to another region's copy must see every commit from before it arrived. The heartbeats of the
+// replication streams prove that only after a round trip and up to 0.4 s. A receipt is quicker: each other owner writes its
+// present LSN into its stream, and the copy is current as soon as it has applied them all. If a receipt cannot be had, the
+// statement just waits for the heartbeats.
+
+import { systemClock, withTimeLimit } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
+import type { Destinations } from '../../destinations.ts'
+import { OwnConnections } from '../../own-connections.ts'
+import { statement } from '../../server-connection.ts'
+import type { ServerLogin } from '../../server-connection.ts'
+
+/** Asks a database for its node name, and for an LSN that covers all its commits so far. */
+export const RECEIPT: Buffer = statement(COPY_LEASE.receiptSql, [])
+/** An unused connection is closed after this time, ms. */
+const IDLE_MS = 3_000
+
+/**
+ * Requests receipts for all sessions of a proxy, one round at a time. It has its own connections, because a receipt commits,
+ * and a slow commit must not delay the renewal of read leases.
+ */
+export class Receipts {
+  readonly #destinations: Destinations
+  readonly #connections = new OwnConnections('meridian receipts', IDLE_MS, 'proxy')
+  /** When the last round for each copy began. */
+  readonly #askedAtMs = new Map<string, number>()
+  readonly #closed = new AbortController()
+  #isAsking = false
+
+  constructor(destinations: Destinations) {
+    this.#destinations = destinations
+  }
+
+  /** Starts a round for the copy at `address`, unless one is running or has begun since `sinceMs`. */
+  request(address: string, sinceMs: number, login: ServerLogin): void {
+    if (this.#isAsking || (this.#askedAtMs.get(address) ?? -Infinity) >= sinceMs) return
+    this.#isAsking = true
+    void this.#round(address, login).finally(() => (this.#isAsking = false))
+  }
+
+  close(): void {
+    this.#closed.abort()
+    this.#connections.close()
+  }
+
+  async #round(copyAddress: string, login: ServerLogin): Promise<void> {
+    const [destinations, atMs] = [this.#destinations, systemClock.nowMs()]
+    this.#askedAtMs.set(copyAddress, atMs)
+    // The receipt of a database without write leases proves nothing, because another may be writing its tenants.
+    const sources = destinations.owners.filter(
+      ({ address }) => address !== copyAddress && destinations.watch(address, login).hasWriteLeasesAt(atMs),
+    )
+    const results = await Promise.allSettled(
+      sources.map(({ address }) =>
+        withTimeLimit(
+          systemClock,
+          COPY_LEASE.ageMs,
+          (signal) => this.#ask(address, login, signal),
+          this.#closed.signal,
+        ),
+      ),
+    )
+    const lsns = new Map(results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : [])))
+    destinations.copyAt(copyAddress)?.expect({ atMs, lsns })
+  }
+
+  /** Returns a database's node name, and an LSN that covers all its commits so far. */
+  async #ask(address: string, login: ServerLogin, signal: AbortSignal): Promise<[string, number]> {
+    const [[node = '', lsn] = []] = await this.#connections.ask(address, login, [RECEIPT], signal)
+    return [node, Number(lsn)]
+  }
+}

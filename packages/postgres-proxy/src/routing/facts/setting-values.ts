@@ -1,0 +1,71 @@
+import { MISSING_RELATION, settingQueries } from '@meridian/postgres/statements'
+import type { AnalyzedText, StatementAnalysis } from '@meridian/postgres/statements'
+import type { Statement } from '../../sql/statements.ts'
+
+const VALUES_MAX = 1_000
+
+/**
+ * The values of the settings that confine a session's statements to a tenant, as under row-level security. Only the database
+ * knows them, and whether a policy applies to the current role. Its responses are kept until a statement may have changed
+ * them.
+ */
+export class SettingValues {
+  /** The response to each query of `settingQueries`. It is undefined if the policy does not apply. */
+  readonly answers: Map<string, string | undefined> = new Map()
+  /** The transaction has changed a setting, so its end or a rollback may change that again. */
+  #hasChanged = false
+  #catalogFingerprint: string | undefined
+
+  /**
+   * Returns the analysis that holds in this session, or the queries that the database has to answer first.
+   *
+   * @param catalogFingerprint changes with the policies
+   */
+  apply(analyzed: AnalyzedText, catalogFingerprint: string | undefined): AnalyzedText | string[] {
+    const { analysis, literals } = analyzed
+    const { bySettings } = analysis
+    if (bySettings === undefined) return analyzed
+    const pins = bySettings.targetPins ?? bySettings.pins
+    const queries = [...new Set(pins.flatMap((pin) => settingQueries(pin, literals))), ...(bySettings.conditions ?? [])]
+    if (catalogFingerprint !== undefined && catalogFingerprint !== this.#catalogFingerprint) this.answers.clear()
+    this.#catalogFingerprint = catalogFingerprint ?? this.#catalogFingerprint
+    if (queries.some((sql) => !this.answers.has(sql))) return queries
+    const holds = queries.every((sql) => this.answers.get(sql) !== undefined)
+    return holds ? { analysis: { ...analysis, ...bySettings }, literals } : analyzed
+  }
+
+  /** Stores the database's responses to the queries that `apply` has returned. */
+  note(queries: readonly string[], results: readonly (string | undefined)[]): void {
+    for (const [at, sql] of queries.entries()) this.answers.set(sql, results[at])
+  }
+
+  /** Notes a statement that goes to the database. @param analysis undefined if the statement was not analyzed */
+  sent({ shape }: Statement, analysis: StatementAnalysis | undefined): void {
+    // A definition may change whether a name means a temporary table.
+    const mayDefine = analysis?.regional !== undefined && (!shape.isAtomic || analysis.writes.has('local'))
+    const mayChange =
+      analysis === undefined || mayDefine || analysis.changesSettings === true || analysis.isUnparsed === true
+    this.#hasChanged ||= mayChange
+    if (mayChange || (this.#hasChanged && !shape.isAtomic) || this.answers.size > VALUES_MAX) this.#forget()
+  }
+
+  /** Forgets that relations were missing, because any session may create them. */
+  forgetMissing(): void {
+    for (const [sql, answer] of this.answers) if (answer === MISSING_RELATION) this.answers.delete(sql)
+  }
+
+  /** Notes an Execute that may change a setting. The database may have been asked for values since its Bind. */
+  changed(): void {
+    this.#hasChanged = true
+    this.#forget()
+  }
+
+  endTransaction(): void {
+    if (this.#hasChanged) this.#forget()
+    this.#hasChanged = false
+  }
+
+  #forget(): void {
+    if (this.answers.size > 0) this.answers.clear()
+  }
+}

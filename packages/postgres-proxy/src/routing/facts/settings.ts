@@ -1,0 +1,132 @@
+// Tracks the settings that decide whether a session may read a replicated copy of other regions' tenants: the isolation
+// level, `meridian.max_age` (how old the copy may be), `meridian.rows` (`owned`: only this database's tenants matter) and
+// `meridian.regional` (the features, such as advisory locks, that the session shares only within its database).
+
+import { COPY_LEASE } from '@meridian/postgres'
+import { PER_DATABASE_USES } from '@meridian/postgres/statements'
+import type { PerDatabase } from '@meridian/postgres/statements'
+import type { Row } from '../../server-connection.ts'
+import type { Statement } from '../../sql/statements.ts'
+
+export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'transaction_isolation', 'meridian.regional']
+  .map((name) => `pg_catalog.current_setting('${name}', true)`)
+  .join(', ')}`
+
+const UNITS_MS: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1e3, min: 60e3, h: 3_600e3, d: 86_400e3 }
+const MAY_CHANGE = /isolation|max_age|rows|regional|\b(?:reset|discard)\b/i
+const NAMES_ONE = /isolation|meridian\.(?:max_age|rows|regional)/i
+/** Matches a call of `set_config` whose setting is a parameter or an expression. */
+const COMPUTED_NAME = /set_config"?\s*\((?!\s*'[\w.]+'\s*,)/i
+const BECOMES_SERIALIZABLE = /isolation(?:\s+level|\W{1,9}to)?\W{1,99}serializable/i
+const LEAVES_OWNED = /(?:^|;)\s*(?:reset|discard)\s+all\b|meridian\W{1,3}rows(?!(?:\W{1,9}to)?\W{1,9}owned)/i
+/** The longest texts in which the level, and the names of settings, are searched. */
+const [LEVEL_CHARS_MAX, SEARCHED_CHARS_MAX] = [256, 16 * 1024]
+const LEVEL =
+  /^\s*(?:begin|start|set\s+transaction)\b[\w\s,]*?\bisolation\s+level\s+(serializable|repeatable\s+read|read)\b[\w\s,]*;?\s*$/i
+
+/**
+ * Parses `meridian.max_age`, which has the units of PostgreSQL's timeouts. Returns milliseconds, or undefined for an invalid
+ * value.
+ */
+export function maxAgeOf(text: string): number | undefined {
+  if (text === '') return COPY_LEASE.ageMs
+  const [, amount, unit = '?'] = /^\s*(\d{1,12}(?:\.\d+)?)\s*(ms|s|min|h|d|)\s*$/.exec(text) ?? []
+  const ms = Number(amount) * (UNITS_MS[unit] ?? NaN)
+  return Number.isNaN(ms) ? undefined : ms
+}
+
+/** How a text may make the settings stricter for its own later statements. */
+export interface SettingChanges {
+  readonly becomesSerializable: boolean
+  readonly leavesOwned: boolean
+}
+
+export const settingChangesIn = (sql: string): SettingChanges => ({
+  becomesSerializable: BECOMES_SERIALIZABLE.test(sql),
+  leavesOwned: LEAVES_OWNED.test(sql),
+})
+
+/** Whether a statement may change a setting of {@link SETTINGS_SQL}. */
+function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], changesSettings: boolean): boolean {
+  if (sql.length > SEARCHED_CHARS_MAX) return !isAtomic || changesSettings || sql.includes('set_config')
+  // An atomic text is a single query or data change. Any other may contain SET, RESET or BEGIN.
+  if (!isAtomic) return MAY_CHANGE.test(sql) || COMPUTED_NAME.test(sql) || (hasProcedure && changesSettings)
+  // If the text has no call, a function makes the change.
+  return sql.includes('set_config') ? NAMES_ONE.test(sql) || COMPUTED_NAME.test(sql) : changesSettings
+}
+
+/** The settings that the checks depend on. Only the database knows them, so it is asked whenever they may have changed. */
+export class ReadSettings {
+  isKnown = false
+  /** Undefined if the setting is invalid. */
+  maxAgeMs: number | undefined = COPY_LEASE.ageMs
+  keepsToOwned = false
+  regional: readonly PerDatabase[] = []
+  #isolation = 'read committed'
+  /** The isolation level that the transaction has chosen explicitly. */
+  #level: string | undefined
+  /** The end of the transaction may change the settings again. */
+  #mayRevert = false
+
+  get allowsOld(): boolean {
+    return typeof this.maxAgeMs === 'number' && this.maxAgeMs > COPY_LEASE.ageMs
+  }
+
+  get isSerializable(): boolean {
+    return (this.#level ?? this.#isolation) === 'serializable'
+  }
+
+  /** All statements of the transaction read one snapshot. */
+  get keepsSnapshot(): boolean {
+    return !(this.#level ?? this.#isolation).startsWith('read')
+  }
+
+  /** Stores the result of {@link SETTINGS_SQL}. */
+  note([maxAge = '', rows, isolation = '', regional = '']: Row): void {
+    this.isKnown = true
+    this.maxAgeMs = maxAgeOf(maxAge)
+    this.keepsToOwned = rows === 'owned'
+    // A job for the rows of one region shares its locks and ids with that region only.
+    const words = regional.toLowerCase().split(/[\s,]+/)
+    this.regional = PER_DATABASE_USES.filter((use) => this.keepsToOwned || words.includes(use))
+    this.#isolation = isolation
+    this.#mayRevert ||= this.#level !== undefined
+    this.#level = undefined
+  }
+
+  /**
+   * Returns the strictest settings under which a part of this text may run, as in
+   * `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT ...`.
+   */
+  during({ sql = '', shape, scanned }: Statement): { isSerializable: boolean; keepsToOwned: boolean } {
+    const changes = shape.isAtomic ? undefined : (scanned?.settingChanges ?? settingChangesIn(sql))
+    return {
+      isSerializable: this.isSerializable || changes?.becomesSerializable === true,
+      keepsToOwned:
+        this.keepsToOwned && changes?.leavesOwned !== true && !(this.#mayRevert && shape.afterEnd === 'work'),
+    }
+  }
+
+  /**
+   * Notes a statement that goes to the database.
+   *
+   * @param changesSettings the analyzer has found that it may change some setting
+   */
+  sent({ sql, shape }: Statement, changesSettings = false): void {
+    if (sql === undefined) return
+    const isUndone = this.#mayRevert && (shape.rewinds || shape.afterEnd !== undefined)
+    if (!isUndone && !mayChange(sql, shape, changesSettings)) return
+    const level = sql.length > LEVEL_CHARS_MAX ? undefined : LEVEL.exec(sql)?.[1]?.toLowerCase()
+    this.#level = level
+    // A statement that only chooses the isolation level is understood without asking the database.
+    if (level !== undefined) return
+    this.isKnown = false
+    this.#mayRevert = true
+  }
+
+  endTransaction(): void {
+    if (this.#mayRevert) this.isKnown = false
+    this.#mayRevert = false
+    this.#level = undefined
+  }
+}

@@ -1,0 +1,121 @@
+import { systemClock } from '@meridian/loop'
+import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
+import type { Statement } from '../../sql/statements.ts'
+import { isAcceptedHere, onlyReads } from '../harmless.ts'
+import { OpenPortals } from '../open-portals.ts'
+import type { RoutedSession } from '../routed-session.ts'
+import type { CopyView } from './copy-watch.ts'
+import { OwnerSearch } from './owner-search.ts'
+
+/** How many look-ups a transaction remembers. */
+const FOUND_MAX = 1_000
+
+/**
+ * What the router has learned about one transaction, also across the replays that move it to other databases. A look-up is a
+ * query for the tenant of a row that a statement names by its key. The home is the database that owns the global tables.
+ */
+export class TransactionRecord {
+  /** How often the transaction has changed its database. */
+  hops = 0
+  /** What ties the transaction to its region, such as `uses NOTIFY`. */
+  regional: string | undefined
+  /** A statement has locked rows or changed a role, which no other database could repeat. */
+  hasLocked = false
+  /** No statement so far may have changed or locked anything. */
+  onlyReads = true
+  /** No statement so far can make the database refuse a row, and so send the transaction to another. */
+  isAcceptedHere = true
+  /** A statement may have changed rows in this database, also in WITH or in a function, which no command tag shows. */
+  mayHaveWritten = false
+  /** The state of the database's copy of other tenants when the transaction may have taken its first snapshot. */
+  snapshot: { readonly view: CopyView; readonly atMs: number } | undefined
+  /** A statement of the client has used the snapshot, or the proxy has renewed the snapshot. */
+  isSnapshotFinal = false
+  /** When the transaction began to use its first database. */
+  sinceMs = -Infinity
+  /** When the client's last statement arrived. A replay keeps this time. */
+  arrivedAtMs: number | undefined
+  /** The proxy has replayed the transaction at the home for a global write, before its database could ask for that. */
+  wasSentHome = false
+  /** The transaction has left a database that lacks some tenants. */
+  isForwarded = false
+  portals: OpenPortals | undefined
+  #address: string | undefined
+  #found: Map<string, string> | undefined
+  #search: OwnerSearch | undefined
+
+  /** The results of look-ups in a current copy, which need not be repeated at the owner. */
+  get found(): ReadonlyMap<string, string> | undefined {
+    return this.#found
+  }
+
+  /** The search for a row in one owner after the other. */
+  get search(): OwnerSearch {
+    return (this.#search ??= new OwnerSearch())
+  }
+
+  /** Notes a statement that arrived at `sinceMs`. Returns whether the transaction is new to the session's present database. */
+  arrive({ server, tenancy, isReplaying }: RoutedSession, sinceMs: number): boolean {
+    if (!isReplaying || this.arrivedAtMs === undefined) this.arrivedAtMs = sinceMs
+    if (this.#address === server.address) return false
+    if (this.#address === undefined) this.sinceMs = sinceMs
+    else if (tenancy.current === undefined || tenancy.isVisiting) this.hops++
+    this.#address = server.address
+    this.hasLocked = this.mayHaveWritten = false
+    this.portals = this.snapshot = undefined
+    return true
+  }
+
+  /** Notes a statement that has left the proxy, or was refused. @param named its tenants */
+  noteEnded(session: RoutedSession, analysis: StatementAnalysis | undefined, named: Named | undefined): void {
+    this.onlyReads &&= onlyReads(analysis)
+    this.isAcceptedHere &&= isAcceptedHere(session, analysis, named)
+    this.#search?.end(named)
+    // Reads of different owners may alternate, so only the hops for one statement are limited.
+    if (this.isForwarded && !session.isReplaying) this.hops = 0
+  }
+
+  /** Notes a statement that the database will run. */
+  noteRuns({ shape }: Statement, analysis: StatementAnalysis, view: CopyView): void {
+    if (shape.isAtomic || analysis.reach !== 'none') this.useSnapshot(view)
+    this.regional ??= analysis.regional
+    this.mayHaveWritten ||= analysis.writes.has('tenant')
+    this.hasLocked ||= analysis.locks.size > 0 || analysis.changesRoles === true
+  }
+
+  /** Notes that the transaction may take its snapshot now. */
+  noteSnapshot(view: CopyView): void {
+    this.snapshot ??= { view, atMs: systemClock.nowMs() }
+  }
+
+  /** Notes that the transaction takes its snapshot now, and will depend on that. */
+  useSnapshot(view: CopyView): void {
+    this.noteSnapshot(view)
+    this.isSnapshotFinal = true
+  }
+
+  /** Notes that the transaction begins again for a newer snapshot, which it does only once. */
+  renewSnapshot(): void {
+    this.snapshot = undefined
+    this.isSnapshotFinal = true
+  }
+
+  noteForwarded(): void {
+    this.isForwarded = true
+  }
+
+  /** @param isReplayed the transaction had begun */
+  noteSentHome(isReplayed: boolean): void {
+    this.wasSentHome = isReplayed
+  }
+
+  /** Returns `portals`, and creates it at the first cursor or portal. */
+  openPortals(): OpenPortals {
+    return (this.portals ??= new OpenPortals())
+  }
+
+  remember(lookUp: string, tenant: string | undefined): void {
+    this.#found ??= new Map()
+    if (tenant !== undefined && this.#found.size < FOUND_MAX) this.#found.set(lookUp, tenant)
+  }
+}

@@ -1,0 +1,63 @@
+// After a tenant is restricted to eu-west, the database of us-east lacks its rows, and cannot answer
+// `SELECT count(*) FROM accounts`. If another owner keeps a copy of every tenant, the transaction is forwarded there.
+//
+// The statement waits in the proxy until that copy has every commit from before it arrived, and only then leaves. So even
+// a REPEATABLE READ snapshot has those commits, and an outage of the other region fails the statement, but not its session.
+
+import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
+import type { Key } from '@meridian/topology'
+import type { Admission } from './admission.ts'
+import { COPY_EVERY_MS, hasCopyLease, isCurrent } from './facts/copy-watch.ts'
+import type { RoutedSession } from './routed-session.ts'
+
+/** Another database that has the rows of all tenants. */
+interface CompleteCopy {
+  readonly address: string
+  /** A key that routes a transaction to the database. */
+  readonly key: Key
+  /** Whether the database has every commit from before the statement arrived. */
+  readonly state: 'current' | 'late'
+}
+
+/** Chooses the nearest complete copy that follows all owners, or else any. @param sinceMs when the statement arrived */
+export function completeCopyFor(session: RoutedSession, sinceMs: number): CompleteCopy | undefined {
+  const { destinations, server, upstream } = session
+  const candidates = destinations.owners
+    .filter(({ holdsAll, address }) => holdsAll && address !== server.address)
+    .map(({ address, key }) => ({ address, key, view: destinations.watch(address, upstream.options.login).copy.view }))
+    .filter(({ view }) => view?.state !== 'absent')
+    .toSorted((a, b) => destinations.link(a.address).distanceMs - destinations.link(b.address).distanceMs)
+  const chosen = candidates.find(({ view }) => hasCopyLease(view)) ?? candidates[0]
+  if (chosen === undefined) return undefined
+  const { address, key, view } = chosen
+  const demand = { sinceMs, floorMs: sinceMs, maxAgeMs: COPY_LEASE.ageMs }
+  return {
+    address,
+    key,
+    state: view !== undefined && isCurrent(view, systemClock.nowMs(), demand) ? 'current' : 'late',
+  }
+}
+
+/** Whether the owner of `key` is this complete copy, and will have the latest commits in a moment. */
+export function isCatchingUp(
+  { destinations }: RoutedSession,
+  copy: CompleteCopy | undefined,
+  key: Key | undefined,
+): copy is CompleteCopy {
+  if (copy?.state !== 'late' || !hasCopyLease(destinations.copyAt(copy.address)?.view)) return false
+  const owner = destinations.find(key)
+  return typeof owner !== 'string' && owner.clientAddress === copy.address
+}
+
+/** Makes a statement wait for the next poll of a copy that must have every commit from before `sinceMs`. */
+export function awaitCommits({ destinations, upstream }: RoutedSession, address: string, sinceMs: number): Admission {
+  const until = (signal: AbortSignal): Promise<void> => {
+    const { login } = upstream.options
+    const { copy } = destinations.watch(address, login)
+    if (address !== destinations.reading.address && hasCopyLease(copy.view))
+      destinations.receipts.request(address, sinceMs, login)
+    return copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
+  }
+  return { kind: 'wait', until }
+}

@@ -1,0 +1,85 @@
+// Sends a statement where `route` has said that it must go, as soon as that place is ready for it. The session then moves, and
+// replays its transaction if that has begun. The home is the database that owns the global tables, and a complete copy is
+// another owner's replica of all tenants.
+
+import { refusal } from '@meridian/postgres/routing'
+import type { Facts, Go } from '@meridian/postgres/routing'
+import type { StatementAnalysis } from '@meridian/postgres/statements'
+import type { Key } from '@meridian/topology'
+import { refusalError } from '../wire/sql-error.ts'
+import type { Admission } from './admission.ts'
+import type { PendingStatement } from './facts/pending-statement.ts'
+import { awaitCommits, completeCopyFor, isCatchingUp } from './forwarding.ts'
+import { awaitOwner } from './outage.ts'
+import type { RouterView, Subject } from './router-view.ts'
+
+const CANNOT_REROUTE = refusalError(refusal('cannot-reroute'))
+const routeTo = (key: Key): Admission => ({ kind: 'route', key, otherwise: CANNOT_REROUTE })
+
+export function go(
+  router: RouterView,
+  pending: PendingStatement,
+  subject: Subject,
+  facts: Facts,
+  target: Go,
+): Admission {
+  const { session, transaction } = router
+  const { destinations, tenancy, upstream } = session
+  switch (target.to) {
+    case 'lock-connection':
+      return session.locks.runAtHome(subject.statement)
+    case 'new-snapshot':
+      transaction.renewSnapshot()
+      pending.forgetRows()
+      return { kind: 'restart', key: destinations.routedKey(upstream.key), otherwise: CANNOT_REROUTE }
+    case 'home':
+      return goHome(router, pending, subject.analyzed.analysis)
+    case 'complete-copy': {
+      const copy = completeCopyFor(session, pending.sinceMs)
+      if (copy === undefined) throw new Error('a statement is forwarded without a complete copy')
+      if (copy.state === 'late') return awaitCommits(session, copy.address, pending.sinceMs)
+      transaction.noteForwarded()
+      return routeTo(copy.key)
+    }
+    case 'owner':
+    case 'session-database': {
+      const delay = target.to === 'owner' ? awaitReadyOwner(router, pending, subject, facts, target.key) : undefined
+      if (delay !== undefined) return delay
+      if (facts.database.state === 'absent') transaction.noteForwarded()
+      return routeTo(destinations.routedKey(target.to === 'owner' ? target.key : tenancy.current))
+    }
+  }
+}
+
+/** Returns undefined if the statement may leave for the owner of `key` at once. */
+function awaitReadyOwner(
+  { session, settings, ownerRead }: RouterView,
+  { sinceMs }: PendingStatement,
+  { analyzed }: Subject,
+  { database, transaction }: Facts,
+  key: Key | undefined,
+): Admission | undefined {
+  const outage = awaitOwner(session, key, sinceMs)
+  if (outage !== undefined || database.isCurrent()) return outage
+  if (database.state !== 'absent')
+    return settings.allowsOld ? undefined : ownerRead.leaveLateCopy(session, analyzed.analysis, key, sinceMs)
+  // A snapshot that is taken on the complete copy may have to serve a later read of all tenants too.
+  const copy = settings.keepsSnapshot && transaction.isOpen ? completeCopyFor(session, sinceMs) : undefined
+  return isCatchingUp(session, copy, key) ? awaitCommits(session, copy.address, sinceMs) : undefined
+}
+
+/** A global write goes to the home only when the home has this database's commits, to which its rows may refer. */
+function goHome(
+  { session, transaction }: RouterView,
+  pending: PendingStatement,
+  analysis: StatementAnalysis,
+): Admission {
+  const { homeKey: key } = session.destinations
+  if (analysis.searchesGlobal !== true && analysis.insertsGlobalRow !== true) return routeTo(key)
+  session.meter?.writesGlobalRows()
+  const isReplayed = !session.exchange.isIdle
+  transaction.noteSentHome(isReplayed)
+  // A replay has its own wait for the home.
+  const delay = isReplayed ? undefined : pending.awaitHome()
+  return delay ?? { kind: 'route', key, otherwise: CANNOT_REROUTE, reason: 'global' }
+}

@@ -1,0 +1,35 @@
+// Recognizes the statements that the fence cannot refuse. The fence is a database's check that refuses writes to tenants that
+// it does not own, after which the proxy has to replay the transaction in another database.
+
+import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
+import { NONE, ownerOf } from './facts/owners.ts'
+import type { RoutedSession } from './routed-session.ts'
+
+/** Whether a statement is known to change nothing that another session could notice after its commit. */
+export const changesNothing = (analysis: StatementAnalysis | undefined): boolean =>
+  analysis !== undefined &&
+  !analysis.isOpaque &&
+  !analysis.hasUnknownName &&
+  analysis.changesRoles !== true &&
+  analysis.commitsPrepared !== true &&
+  analysis.writes.size + analysis.perDatabase.length === 0 &&
+  (analysis.unproven ?? analysis.regional) === undefined
+
+/** Whether a statement is known to change nothing and to lock no row, so that no fence can refuse it. */
+export const onlyReads = (analysis: StatementAnalysis | undefined): boolean =>
+  changesNothing(analysis) && analysis?.locks.size === 0
+
+/** Whether the fence of the session's database accepts a statement, unless a move begins. @param named its tenants */
+export function isAcceptedHere(
+  { server, destinations }: RoutedSession,
+  analysis: StatementAnalysis | undefined,
+  named: Named | undefined,
+): boolean {
+  if (analysis === undefined || onlyReads(analysis)) return analysis !== undefined
+  const { writes, locks, pins, insertsOneRow, setsTenant, unproven, regional, homeOnly } = analysis
+  if (!writes.has('tenant') || writes.size > 1 || locks.has('global') || setsTenant) return false
+  if (analysis.reach === 'open' || (unproven ?? regional ?? homeOnly) !== undefined) return false
+  // One of several new rows may have NULL as its tenant, and so be a global row.
+  if (insertsOneRow !== true && pins.some(({ isInserted }) => isInserted)) return false
+  return (named?.tenants.length ?? 0) > 0 && ownerOf(named, NONE, server.address, destinations).owner === 'here'
+}

@@ -1,0 +1,68 @@
+// A session without a tenant reads its region's copy, and goes to the owner while that copy is late. Neither change may make
+// a row go back to an earlier value:
+//
+// - From the copy to the owner: the read first waits until the owner shows every commit that the copy may have shown.
+// - From the owner to the copy: the read's last response waits until no session can read the copy without what it has seen.
+
+import { systemClock } from '@meridian/loop'
+import { refusal } from '@meridian/postgres/routing'
+import type { StatementAnalysis } from '@meridian/postgres/statements'
+import type { Key } from '@meridian/topology'
+import { refusalError } from '../wire/sql-error.ts'
+import type { Admission } from './admission.ts'
+import { awaitCopy, isOutsideReading } from './await-copy.ts'
+import { COPY_EVERY_MS } from './facts/copy-watch.ts'
+import { onlyReads } from './harmless.ts'
+import { isDown } from './outage.ts'
+import type { RoutedSession } from './routed-session.ts'
+
+export class OwnerRead {
+  /** The transaction has left a late copy to read at an owner. */
+  #hasLeftCopy = false
+
+  /** Prepares a statement that leaves a late copy for the owner of `key`. Returns undefined if it may go at once. */
+  leaveLateCopy(
+    session: RoutedSession,
+    analysis: StatementAnalysis,
+    key: Key | undefined,
+    sinceMs: number,
+  ): Admission | undefined {
+    const { destinations, server, tenancy, upstream } = session
+    if (tenancy.current !== undefined || !onlyReads(analysis)) return undefined
+    if (server.address !== destinations.reading.address && !this.#hasLeftCopy) return undefined
+    const owner = destinations.find(key)
+    if (typeof owner === 'string' || owner.clientAddress === destinations.reading.address) return undefined
+    this.#hasLeftCopy = true
+
+    const { login, holdMs } = upstream.options
+    const { copy, failure } = destinations.watch(owner.clientAddress, login)
+    // The session itself waits for an owner that cannot be reached, and reports the cause.
+    const mayGo =
+      copy.view === undefined
+        ? failure !== undefined || isDown(session, owner.clientAddress, false)
+        : !copy.isSynchronous || copy.visibleCommits.check(sinceMs)
+    if (mayGo) return undefined
+    if (systemClock.nowMs() - sinceMs <= holdMs)
+      return { kind: 'wait', until: (signal) => destinations.changed(COPY_EVERY_MS, signal) }
+    const region = owner.region ?? 'the region of the tenant'
+    return { kind: 'refuse', error: refusalError(refusal('owner-awaits-standby', { region })) }
+  }
+
+  /** Whether the transaction's last response will wait for the region's copy. */
+  mayWait(session: RoutedSession): boolean {
+    return this.#hasLeftCopy && isOutsideReading(session)
+  }
+
+  /**
+   * Returns what the last responses of an ended transaction wait for. The read asks for no LSN, which would be a write. If the
+   * copy stays late, the session may still allow older rows, and then read a copy that lacks what it has seen.
+   */
+  waitFor(session: RoutedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
+    return this.mayWait(session) ? async () => void (await awaitCopy(session, allowsOld)) : undefined
+  }
+
+  /** Resets the state for the next transaction. */
+  clear(): void {
+    this.#hasLeftCopy = false
+  }
+}

@@ -1,0 +1,34 @@
+// Decides whether a transaction may be sent while earlier ones are not answered yet. Transactions that share a connection in
+// this way cannot be replayed in another database. So all of them must be known to need no replay, or the later one waits.
+
+import { namedBy } from '@meridian/postgres/statements'
+import { CLIENT } from '../wire/messages.ts'
+import { isUtf8 } from './facts/catalog.ts'
+import { boundOf } from './facts/owners.ts'
+import { restOfBatch, typesOf } from './first-statement.ts'
+import { isAcceptedHere } from './harmless.ts'
+import type { RoutedSession } from './routed-session.ts'
+
+/** Matches the message types of one Query, or of a batch that executes one statement. */
+const ONE_STATEMENT = /^(?:Q|P?D?BD?EH?S)$/
+
+/**
+ * Whether the batch that begins with the client's current message may be sent behind unanswered transactions.
+ *
+ * @param areEarlierAccepted the database cannot refuse a row of those
+ */
+export function mayBePipelined(session: RoutedSession, areEarlierAccepted: boolean): boolean {
+  const { destinations, server, client, watch } = session
+  if (destinations.copyAt(server.address)?.ownsAll === true) return true
+  if (!areEarlierAccepted) return false
+  // A single statement gets its database before it runs. In a longer transaction, a later one may need another.
+  const batch = restOfBatch(client.reader)
+  if (!ONE_STATEMENT.test(typesOf(batch))) return false
+  // A Bind of the unnamed statement has none of its own, and runs that of the Parse before it.
+  const statement = batch.flatMap((whole) => watch.statementOf(whole) ?? []).at(-1)
+  const analyzed = statement?.shape.isAtomic === true ? destinations.catalog.analyze(statement, server) : undefined
+  if (statement === undefined || analyzed === undefined) return false
+  const bind = batch.find(([type]) => type === CLIENT.bind)
+  const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
+  return isAcceptedHere(session, analyzed.analysis, namedBy(analyzed, bound))
+}

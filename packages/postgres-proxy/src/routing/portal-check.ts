@@ -1,0 +1,58 @@
+// A cursor or portal reads a setting when it is fetched, and not when it is opened. If that setting names its tenant, the
+// tenant must still belong to the session's database then.
+
+import { refusal } from '@meridian/postgres/routing'
+import type { Route } from '@meridian/postgres/routing'
+import { namedBy } from '@meridian/postgres/statements'
+import type { AnalyzedText } from '@meridian/postgres/statements'
+import { SHORT_BYTES_MAX } from '../sql/statement-watch.ts'
+import { NAME_BYTES } from '../sql/statements.ts'
+import type { Statement } from '../sql/statements.ts'
+import { portalName } from '../wire/bind.ts'
+import { refusalError } from '../wire/sql-error.ts'
+import { AGAIN, RUN } from './admission.ts'
+import type { Admission } from './admission.ts'
+import { NONE, ownerOf } from './facts/owners.ts'
+import { askValues } from './facts/queries.ts'
+import type { Reliance } from './open-portals.ts'
+import type { RoutedSession } from './routed-session.ts'
+import type { RouterView } from './router-view.ts'
+
+const SETTING_CHANGED: Admission = { kind: 'refuse', error: refusalError(refusal('cursor-setting-changed')) }
+
+/** Returns the portal of the current Bind or Execute, whose beginning has arrived. */
+export function currentPortal({ client: { reader } }: RoutedSession): string {
+  if (reader.firstByte() === 0) return ''
+  const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
+  return start === undefined ? '' : portalName(start).slice(0, NAME_BYTES)
+}
+
+/** Checks that the settings of open cursors and portals still name tenants of this database. */
+export function recheckPortals(router: RouterView, due: Reliance[] | 'unknowable' | undefined): Admission {
+  if (due === undefined || due.length === 0) return RUN
+  const { destinations, server, exchange, hasFailed } = router.session
+  // Earlier responses may end the transaction.
+  if (!exchange.isAnswered) return AGAIN
+  const view = destinations.copyAt(server.address)?.view
+  if (due === 'unknowable' || view === undefined) return SETTING_CHANGED
+  for (const reliance of hasFailed ? [] : due) {
+    const analyzed = router.values.apply(reliance.analyzed, undefined)
+    if (Array.isArray(analyzed)) return askValues(router, analyzed)
+    const { owner } = ownerOf(namedBy(analyzed, [], router.values.answers), NONE, server.address, destinations)
+    if (owner !== 'here' && owner !== 'frozen') return SETTING_CHANGED
+    reliance.checkedAt = router.transaction.portals?.changes ?? 0
+  }
+  return RUN
+}
+
+/** Notes a statement that goes to the database. The last argument is undefined if the statement's rows were not checked. */
+export function notePortals(
+  transaction: RouterView['transaction'],
+  { shape }: Statement,
+  { analyzed, route, portal }: { analyzed?: AnalyzedText | undefined; route?: Route; portal?: string | undefined } = {},
+): void {
+  const narrowed = analyzed && route?.reliesOnSettings && { ...analyzed, analysis: route.reliesOnSettings }
+  const portals = (narrowed ?? portal) === undefined ? transaction.portals : transaction.openPortals()
+  if (shape.rewinds) portals?.noteChange()
+  portals?.sent(analyzed?.analysis ?? { changesSettings: true }, narrowed, portal)
+}

@@ -1,0 +1,95 @@
+// Lets clients read their own writes. Sessions without a tenant read one nearby database, the reading database, which has
+// replicated copies of other regions' tenants. After an INSERT that was routed to another region, a SELECT there could miss
+// the row. So the response to the commit waits until the copy has it, or until readers no longer trust so old a copy.
+
+import { systemClock } from '@meridian/loop'
+import type { StatementAnalysis } from '@meridian/postgres/statements'
+import type { Statement } from '../sql/statements.ts'
+import { IDLE, SERVER } from '../wire/messages.ts'
+import { awaitCopy, isOutsideReading } from './await-copy.ts'
+import { isCatalogFresh } from './facts/catalog.ts'
+import type { RoutedSession } from './routed-session.ts'
+
+/**
+ * Tracks whether a transaction has written tenant rows in another database than the reading one, so that its commit has to
+ * wait.
+ */
+export class RemoteWrite {
+  /** The time of the session's last commit that the reading database may lack. */
+  floorMs = -Infinity
+  /** When the session last committed a write in each database. */
+  readonly #committedAtMs = new Map<string, number>()
+  #mayHaveWritten = false
+  #writesGlobal = false
+  #hasCommitted = false
+  /** The last statement has failed or rolled back. */
+  #isUndone = false
+
+  /**
+   * Notes a statement by its analysis, which is undefined if there is none. Returns whether the statement may write tenant
+   * rows.
+   */
+  note(analysis: StatementAnalysis | undefined): boolean {
+    const mayWrite =
+      analysis === undefined || analysis.isOpaque || analysis.writes.has('tenant') || analysis.commitsPrepared === true
+    this.#mayHaveWritten ||= mayWrite
+    this.#writesGlobal ||= analysis?.writes.has('global') === true
+    return mayWrite
+  }
+
+  /** Notes a statement of a session that has named its tenant. It may be sent ahead, without being checked. */
+  noteNamed(session: RoutedSession, prepared: Statement): void {
+    const { destinations, server, upstream } = session
+    const isOn = destinations.copyAt(server.address)?.view?.isOn
+    if (this.#mayHaveWritten || prepared.shape.isBegin || isOn === false) return
+    if (isOn === true && upstream.isSettled) isCatalogFresh(session)
+    this.note(destinations.catalog.analyze(prepared, server)?.analysis)
+  }
+
+  /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
+  noteResponse(type: number, detail: string): void {
+    if (type === SERVER.error) this.#isUndone = true
+    else if (type === SERVER.commandComplete) {
+      this.#isUndone = detail === 'ROLLBACK'
+      this.#hasCommitted ||= detail === 'COMMIT'
+    } else if (type === SERVER.ready) this.#hasCommitted ||= detail.charCodeAt(0) === IDLE && !this.#isUndone
+  }
+
+  /** Whether the response to the transaction's commit may have to wait for the reading database. */
+  mayWait(session: RoutedSession): boolean {
+    return (this.#mayHaveWritten || this.#writesGlobal) && isOutsideReading(session)
+  }
+
+  /** Whether a commit now would probably wait for a receipt. Right after a move, the copy is about to become complete. */
+  needsReceipt(session: RoutedSession): boolean {
+    if (!this.#mayHaveWritten || !this.mayWait(session)) return false
+    const { destinations, server } = session
+    const view = destinations.copyAt(destinations.reading.address ?? server.address)?.view
+    return view?.isOn === true && view.state !== 'absent'
+  }
+
+  /** Whether the transaction may write global rows together with a tenant, so that its commit may wait for the home. */
+  get mayBeMixed(): boolean {
+    return this.#mayHaveWritten && this.#writesGlobal
+  }
+
+  /** Returns what the last responses of an ended transaction wait for. @param allowsOld the session allows old rows */
+  waitFor(session: RoutedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
+    if (!this.#mayHaveWritten || !this.#hasCommitted || !isOutsideReading(session)) return undefined
+    return async () => {
+      const atMs = systemClock.nowMs()
+      if (!(await awaitCopy(session, allowsOld, () => session.askReceipt()))) this.floorMs = atMs
+    }
+  }
+
+  /** Returns when the session last committed a write in any other database than this one. */
+  lastCommitOutside(address: string): number {
+    return Math.max(...this.#committedAtMs.entries().map(([other, atMs]) => (other === address ? -Infinity : atMs)))
+  }
+
+  /** Resets the state for the next transaction. @param address the database in which the transaction has ended */
+  clear(address: string): void {
+    if (this.#mayHaveWritten && this.#hasCommitted) this.#committedAtMs.set(address, systemClock.nowMs())
+    this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = false
+  }
+}

@@ -1,0 +1,85 @@
+import type { LockStatement } from '@meridian/postgres/statements'
+import type { Key } from '@meridian/topology'
+import type { Destinations } from '../destinations.ts'
+import type { ScanContext } from '../scan/scan.ts'
+import type { Row, ServerConnection, ServerLogin } from '../server-connection.ts'
+import type { StatementWatch } from '../sql/statement-watch.ts'
+import type { Statement } from '../sql/statements.ts'
+import type { MessageReader } from '../wire/message-reader.ts'
+import type { Admission } from './admission.ts'
+import type { Era } from './facts/copy-watch.ts'
+
+/** The session's advisory locks, which a second connection to the home, the database that owns the global tables, can hold. */
+interface RoutedLocks {
+  /** Set if the client's current statement only takes or releases advisory locks. */
+  readonly statement: LockStatement | undefined
+  /** Whether the second connection holds locks now, and whether it does or has done so in this transaction. */
+  readonly isHolding: boolean
+  readonly isInUse: boolean
+  /** The session's reads must miss no commit from before this time, at which it got its last lock. */
+  readonly floorMs: number
+  /** Whether the session's own connection must run the current lock statement. Undefined until `askSettings` has found out. */
+  readonly keepsOwnLocks: boolean | undefined
+  askSettings(): Admission
+  /** Runs the current lock statement on the second connection. */
+  runAtHome(statement: Statement): Admission
+  /** Notes that the session's own connection runs the current statement. */
+  noteRunsHere(): void
+}
+
+/** The read-only view of a client session that its router needs, and the few things that the router asks the session to do. */
+export interface RoutedSession {
+  readonly destinations: Destinations
+  /** The connection to the session's present database. */
+  readonly server: ServerConnection
+  readonly client: { readonly reader: MessageReader }
+  readonly watch: StatementWatch
+  /** A long or costly statement is ready when a worker thread has scanned its text. */
+  readonly longTexts: { isStatementReady(statement: Statement, isCostly?: boolean): boolean; context(): ScanContext }
+  readonly locks: RoutedLocks
+  /** Gets the reason whenever a statement is sent to another place than its transaction's database. */
+  readonly events: { onRoute(reason: string): void }
+  readonly meter: { writesGlobalRows(): void } | undefined
+  readonly ended: { readonly signal: AbortSignal }
+  /** Messages pass in both directions, and the proxy is doing nothing else. */
+  readonly isPassing: boolean
+  /** The transaction was rolled back in one database, and its messages are being sent to another. */
+  readonly isReplaying: boolean
+  /** After an error, the database ignores statements until a ROLLBACK or a Sync. */
+  readonly hasFailed: boolean
+  /** The state of the wire protocol. `status` is that of the last ReadyForQuery. */
+  readonly exchange: Readonly<{ status: number; isAnswered: boolean; isIdle: boolean; isRunningBatch: boolean }>
+  /** The transaction's tenant, whether it is routed apart from its session, and whether the proxy has led it away unasked. */
+  readonly tenancy: Readonly<{ current: Key | undefined; isDiverted: boolean; isVisiting: boolean }> & {
+    /** The session's own tenant. */
+    readonly key: Key | undefined
+    isAwayFrom(key: Key | undefined): boolean
+  }
+  /** The key by which the session is routed, and whether the session has reached the database that owns the key. */
+  readonly upstream: Readonly<{
+    key: Key | undefined
+    isSettled: boolean
+    isOwnedElsewhere(key: Key): boolean
+    options: Readonly<{ login: ServerLogin; holdMs: number }>
+  }>
+  /** How often a refused write has sent the transaction to another database, and whether the transaction has changed rows. */
+  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean; isKept: boolean }> & {
+    /** A statement may have changed tenant rows, and its command tag does not tell. */
+    mayHideWrite: boolean
+    /** Notes that a replay need not repeat the read that was just sent. */
+    mayLeaveOut(): void
+  }
+  readonly transaction: {
+    readonly hasSent: boolean
+    readonly globalWrite: { readonly table: string | undefined; readonly mayBeReplayed: boolean }
+    readonly permit: { reads(era: Era | undefined): void; lose(why: string): void } | undefined
+  }
+  /** Runs one round trip to the database under a time limit. */
+  step<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T>
+  /** Notes that the session uses advisory locks or notifications at the home, the database that owns the global tables. */
+  noteHomeUse(): void
+  /** Waits until the home, which owns `key`, has applied the present database's commits. Returns false if that takes too long. */
+  isHomeCurrent(key: Key): Promise<boolean>
+  /** Asks the present database for its node name and for an LSN that covers the session's last commit. */
+  askReceipt(): Promise<Row>
+}

@@ -1,0 +1,206 @@
+// Keeps a session from getting wrong results from a replicated copy, such as `DELETE 0` for a row that has not arrived yet. The
+// session asks its router before each statement, and reports what it sends and receives. The router keeps the records from
+// which the route of the next statement follows.
+//
+// The reading database is where this proxy's sessions without a tenant run. The fence is a database's check that refuses writes
+// to tenants that it does not own. A look-up is a query for the tenant of a row that a statement names by its key.
+
+import { usesOf } from '@meridian/postgres/routing'
+import type { Route } from '@meridian/postgres/routing'
+import { namedBy } from '@meridian/postgres/statements'
+import type { StatementAnalysis } from '@meridian/postgres/statements'
+import type { Statement } from '../sql/statements.ts'
+import { SERVER } from '../wire/messages.ts'
+import { INCOMPLETE, RUN } from './admission.ts'
+import type { Admission } from './admission.ts'
+import { admit } from './admit.ts'
+import type { Admitted } from './admit.ts'
+import { isUtf8 } from './facts/catalog.ts'
+import { boundOf, namesOnly } from './facts/owners.ts'
+import { PendingStatement } from './facts/pending-statement.ts'
+import { SettingValues } from './facts/setting-values.ts'
+import { ReadSettings } from './facts/settings.ts'
+import { SqlPrepared } from './facts/sql-prepared.ts'
+import { TransactionRecord } from './facts/transaction-record.ts'
+import { firstStatement } from './first-statement.ts'
+import { OwnerRead } from './owner-read.ts'
+import { mayBePipelined } from './pipeline.ts'
+import { currentPortal, notePortals, recheckPortals } from './portal-check.ts'
+import { RemoteWrite } from './remote-write.ts'
+import { ResultGate } from './result-gate.ts'
+import type { RoutedSession } from './routed-session.ts'
+import type { RouterView } from './router-view.ts'
+import { StatementCounter } from './statement-counter.ts'
+
+/** The tags of the commands that run other statements, and do not report what those have written. */
+const RUNS_STATEMENTS: ReadonlySet<string> = new Set(['CALL', 'DO', 'EXPLAIN'])
+
+export class SessionRouter implements RouterView {
+  readonly session: RoutedSession
+  readonly settings: Readonly<ReadSettings> = new ReadSettings()
+  readonly values: SettingValues = new SettingValues()
+  readonly write: Readonly<RemoteWrite> = new RemoteWrite()
+  readonly ownerRead: OwnerRead = new OwnerRead()
+  readonly #prepared = new SqlPrepared()
+  #transaction = new TransactionRecord()
+  #results = new ResultGate()
+  #counter = new StatementCounter()
+  /** For each write that is not answered: its only look-up, if that alone names its tenant. */
+  #writing: (string | undefined)[] = []
+  #pending: PendingStatement | undefined
+  #admitted: Admitted | undefined
+  readonly #waiting = (): PendingStatement => (this.#pending ??= new PendingStatement(this))
+
+  constructor(session: RoutedSession) {
+    this.session = session
+  }
+
+  get transaction(): Readonly<TransactionRecord> {
+    return this.#transaction
+  }
+
+  /** Whether a statement may run in a database before it is routed there. */
+  get mayGoAhead(): boolean {
+    const { tenancy, destinations, server, watch, upstream, client } = this.session
+    if (destinations.copyAt(server.address)?.view?.isOn === false) return true
+    if (tenancy.current === undefined || upstream.isSettled) return false
+    // The proxy asks at the first message of a batch, which may be the Parse before the Bind.
+    const { statement, bind } = firstStatement(client.reader, watch)
+    const analyzed = statement && destinations.catalog.analyze(statement, server)
+    if (statement === undefined || analyzed === undefined) return false
+    const { analysis } = analyzed
+    if (usesOf(analysis, true).some((use) => use !== 'ids') || analysis.localNames?.length) return false
+    if (analysis.homeOnly !== undefined || analysis.searchesGlobal === true) return false
+    const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
+    return namesOnly(namedBy(analyzed, bound), tenancy.current, destinations)
+  }
+
+  /** Whether the batch that begins with the client's current message may be sent behind unanswered transactions. */
+  get mayBePipelined(): boolean {
+    return mayBePipelined(this.session, this.#transaction.isAcceptedHere)
+  }
+
+  /** The Query that must be sent in place of the statement that has just been admitted, if any. */
+  get guardedQuery(): Buffer | undefined {
+    return this.#admitted?.guardedQuery
+  }
+
+  /** Decides what becomes of the client's current Query or Bind. The session calls this again after each wait. */
+  admit(given: Statement): Admission {
+    const { session } = this
+    const { upstream, transaction, tenancy, destinations, server } = session
+    const statement = this.#prepared.expand(given, session.client.reader)
+    if (!session.longTexts.isStatementReady(statement)) return INCOMPLETE
+    const isPlaced = transaction.permit !== undefined || upstream.isSettled
+    if (tenancy.current === undefined) destinations.unused.usedAll()
+    else if (!isPlaced || server.address !== destinations.reading.address) this.write.noteNamed(session, statement)
+    // A session that has yet to reach its database moves first, and asks again there.
+    if (!isPlaced) return RUN
+    const { admission, analyzed, checksRows } = (this.#admitted = admit(this, statement, this.#waiting))
+    if (admission.kind !== 'run' || analyzed === undefined || checksRows !== true) return admission
+    return recheckPortals(this, this.#transaction.portals?.due(analyzed.analysis))
+  }
+
+  /** Decides whether the client's current Execute may run, although settings may have changed since its Bind. */
+  admitExecute(): Admission {
+    const { portals } = this.#transaction
+    if (portals === undefined) return RUN
+    const portal = currentPortal(this.session)
+    const actions = portals.actionsOf(portal)
+    const admission = recheckPortals(this, portals.due(actions, portal))
+    if (admission.kind === 'run' && actions.changesSettings === true) {
+      portals.noteChange()
+      this.values.changed()
+    }
+    return admission
+  }
+
+  /** Notes that a statement goes to the database, or that a failing stand-in does if it is refused. */
+  sent(statement: Statement, isRefused: boolean): void {
+    const [{ session, settings }, admitted, pending] = [this, this.#admitted, this.#pending]
+    this.#admitted = this.#pending = undefined
+    const counted = admitted?.analyzed?.analysis
+    const analysis = admitted?.checksRows === true ? counted : undefined
+    this.#transaction.noteEnded(session, analysis, pending?.named)
+    if (analysis?.hasUnknownName === true) this.values.forgetMissing()
+    if (!isRefused) {
+      notePortals(this.#transaction, statement, analysis && admitted)
+      settings.sent(statement, analysis?.changesSettings)
+      this.values.sent(statement, analysis)
+      this.#prepared.sent(statement)
+      if (admitted?.route?.isUnchecked === true) session.destinations.copyAt(session.server.address)?.countUnchecked()
+    }
+    if (!session.isReplaying && !settings.keepsToOwned) {
+      if (counted === undefined) this.#counter.sample(session, this.#prepared.expand(statement), settings.regional)
+      else this.#counter.count(session, counted, settings.regional)
+    }
+    if (analysis !== undefined && !isRefused) this.#noteRuns(statement, analysis, admitted?.route, pending)
+  }
+
+  /** Whether the database's next message, which has this type, may be handled now. If not, the session is woken later. */
+  mayPass(type: number): boolean {
+    return this.#results.mayPass(type, this.session)
+  }
+
+  /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
+  noteResponse(type: number, detail: string): void {
+    const { exchange, recorder, transaction } = this.session
+    this.write.noteResponse(type, detail)
+    this.#prepared.noteResponse(type, exchange.isAnswered)
+    if (type === SERVER.commandComplete && this.#writing.length > 0)
+      recorder.mayHideWrite ||=
+        RUNS_STATEMENTS.has(detail) || (this.#transaction.mayHaveWritten && detail.startsWith('SELECT'))
+    if (type !== SERVER.ready || !exchange.isAnswered) return
+    this.#writing = []
+    transaction.permit?.reads(undefined)
+  }
+
+  /** Notes that the fence has refused a row of this tenant. That answers the look-up of its statement. */
+  refused(tenant: string): void {
+    const [lookUp, ...others] = this.#writing
+    if (lookUp !== undefined && others.length === 0) this.#transaction.remember(lookUp, tenant)
+  }
+
+  /** Whether the response to the transaction's commit may have to wait for the reading database. */
+  get mayCommitWait(): boolean {
+    return this.write.mayWait(this.session) || this.write.mayBeMixed || this.ownerRead.mayWait(this.session)
+  }
+
+  /** Returns what the last responses of an ended transaction wait for, if it has run outside the reading database. */
+  commitWait(): (() => Promise<void>) | undefined {
+    const { allowsOld } = this.settings
+    return this.write.waitFor(this.session, allowsOld) ?? this.ownerRead.waitFor(this.session, allowsOld)
+  }
+
+  /** Resets the transaction's state, once the client knows that it has ended. */
+  finish(): void {
+    this.#transaction = new TransactionRecord()
+    this.#results = new ResultGate()
+    this.#counter = new StatementCounter()
+    this.#writing = []
+    this.#admitted = this.#pending = undefined
+    this.write.clear(this.session.server.address)
+    this.ownerRead.clear()
+    this.settings.endTransaction()
+    this.values.endTransaction()
+  }
+
+  /** Notes a statement that runs in a database that does not own every tenant, and does the duties of its route. */
+  #noteRuns(statement: Statement, analysis: StatementAnalysis, route?: Route, pending?: PendingStatement): void {
+    const { destinations, server, tenancy, recorder, transaction } = this.session
+    const copy = destinations.copyAt(server.address)
+    if (copy?.view === undefined) return
+    this.#transaction.noteRuns(statement, analysis, copy.view)
+    if (this.write.note(analysis)) {
+      const { tenants, lookUps } = pending?.named ?? {}
+      this.#writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)
+    }
+    const areChecksOn = tenancy.current === undefined ? copy.view.isOn : copy.view.checksNamed === true
+    // The statement must fail if the database purges copied rows while it runs.
+    if (analysis.reach !== 'none' && areChecksOn && route?.reason !== 'named-tenant')
+      transaction.permit?.reads(copy.era)
+    if (route?.mayLeaveOut === true) recorder.mayLeaveOut()
+    const confirmation = route?.reliesOnProbes && pending?.confirmationOf(route.reliesOnProbes)
+    if (confirmation !== undefined) this.#results.expect(confirmation)
+  }
+}

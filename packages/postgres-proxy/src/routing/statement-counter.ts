@@ -1,0 +1,55 @@
+import { systemClock } from '@meridian/loop'
+import { TransactionNeeds } from '@meridian/postgres/forecast'
+import type { PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
+import type { Statement } from '../sql/statements.ts'
+import { IDLE } from '../wire/messages.ts'
+import { isCatalogFresh } from './facts/catalog.ts'
+import type { RoutedSession } from './routed-session.ts'
+
+/**
+ * Counts the statements of one transaction that depend on where tenants live, so that the dry run of a move can name them.
+ * `regional` lists what the session is content to share only within its region, such as advisory locks.
+ */
+export class StatementCounter {
+  /** What the statements of the open transaction block have done. */
+  #block: TransactionNeeds | undefined
+  /** Undefined until a statement has begun or ended a block. A pipeline can send several transactions through one counter. */
+  #isInBlock: boolean | undefined
+
+  /** Counts a statement that has been analyzed for its route. */
+  count(session: RoutedSession, analysis: StatementAnalysis, regional: readonly PerDatabase[]): void {
+    const needs = this.#enter(session) ? (this.#block ??= new TransactionNeeds()) : new TransactionNeeds()
+    // A tenant that only the transaction has named would not lead COMMIT PREPARED to the same database.
+    const tenant = analysis.perDatabase.includes('two-phase') ? session.tenancy.key : session.tenancy.current
+    for (const needed of needs.next(analysis, tenant !== undefined, regional))
+      session.destinations.catalog.seen.count(analysis, needed)
+  }
+
+  /** Analyzes and counts a statement whose route needed no analysis. Only a limited number per second is analyzed. */
+  sample(session: RoutedSession, statement: Statement, regional: readonly PerDatabase[]): void {
+    const { destinations, server, tenancy, longTexts } = session
+    const { catalog } = destinations
+    const hasTenant = tenancy.current !== undefined
+    this.#enter(session)
+    if (!catalog.takesSample(systemClock.nowMs())) return
+    if (!hasTenant) isCatalogFresh(session)
+    const sampled = hasTenant ? catalog.analyze(statement, server) : catalog.analyzeSample(statement, server)
+    if (sampled !== undefined) return this.count(session, sampled.analysis, regional)
+    if (!catalog.needsWorker(statement)) return
+    void catalog
+      .sampleInWorker(statement.sql ?? '', longTexts.context())
+      .then((analyzed) => analyzed && catalog.seen.note(analyzed.analysis, hasTenant, regional))
+  }
+
+  /** Follows BEGIN and COMMIT. Returns whether the session's current statement belongs to a block that stays open. */
+  #enter({ watch, exchange }: RoutedSession): boolean {
+    const shape = watch.statement?.shape
+    if (shape?.afterEnd !== undefined) {
+      this.#block = undefined
+      this.#isInBlock = shape.afterEnd === 'begin'
+      return false
+    }
+    if (shape?.begins === true) this.#isInBlock = true
+    return this.#isInBlock ?? exchange.status !== IDLE
+  }
+}

@@ -1,0 +1,168 @@
+// Derives where tenants must live for a statement to keep working, by trying the statement out in several placements. Proxies
+// report these needs to the servers, whose dry runs compare them with a planned placement. `inspect` lists statements by them.
+//
+// A tenant's owner is the one database that may write it; others may have a copy. The home is the database that writes
+// global rows, which belong to no tenant. A session "has a tenant" if it has declared one to the proxy. A statement's
+// reach is `open` if nothing confines it to certain tenants.
+
+import { USES } from '../routing/per-database.ts'
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import type { PerDatabase } from '../statements/effects.ts'
+import { partsOf } from '../statements/parts.ts'
+import { selectionOf, tryOut } from './trial.ts'
+import type { Circumstances, Outcome, Placement } from './trial.ts'
+
+/**
+ * What a statement needs of the places of tenants. A session with a tenant has the needs of rows only for statements that can
+ * reach any tenant.
+ *
+ * - `one-owner`: it locks rows of any tenant, generates an id for one, cannot run on a copy, prepares a transaction, or changes
+ *   what all databases must have alike. So its database must own all tenants.
+ * - `tenant-at-home`: it writes or locks rows of a tenant, and also what stays behind when the tenant moves.
+ * - `rows-of-one-owner`: it writes rows of any tenant. It needs a complete copy, and the rows must have one owner.
+ * - `complete-copy`: it may read rows of any tenant. So its database must have a current copy of all of them.
+ * - `row-in-copy`: it finds its tenant by a key or a global row, or reads a tenant and cannot go to its owner. So its
+ *   database must have the rows.
+ * - `at-home`: it uses an advisory lock, LISTEN, NOTIFY or a large object, or holds global rows and cannot leave. So its database must be the home.
+ * - `owner-at-home`: the same in a session with a tenant. So the home must own that.
+ * - `tenant-with-home`: its transaction writes or locks both a tenant and global rows. So the home must own that tenant.
+ * - `mixed-write`: the same, and it writes the global rows. The home counts such transactions for each tenant.
+ */
+export type Need =
+  | 'one-owner'
+  | 'tenant-at-home'
+  | 'rows-of-one-owner'
+  | 'complete-copy'
+  | 'row-in-copy'
+  | 'at-home'
+  | 'owner-at-home'
+  | 'tenant-with-home'
+  | 'mixed-write'
+
+export interface Needed {
+  readonly need: Need
+  /** The reason, as a phrase that continues "This statement". */
+  readonly why: string
+  /**
+   * Which database must meet the need `complete-copy` or `row-in-copy`. By default it is the session's database.
+   *
+   * - `forwarded`: any owner with a copy of all tenants, because the proxy can forward the statement there.
+   * - `owner`: also the owner of the tenant that the transaction writes or locks.
+   * - `probed`: none, as long as the statement's rows have one owner, because the proxy can ask all owners for them.
+   */
+  readonly route?: 'forwarded' | 'owner' | 'probed' | undefined
+}
+
+/** Some other tenant has moved to another region. */
+const SPLIT: Placement = { tenantAt: 'own', homeAt: 'own', complete: ['own', 'other'] }
+/** The statement's tenant has moved. */
+const MOVED: Placement = { ...SPLIT, tenantAt: 'other' }
+
+/** A proxy asks for the needs of every statement, so each analysis is tried out once for each kind of session. */
+const KNOWN = new WeakMap<StatementAnalysis, Map<string, readonly Needed[]>>()
+
+/**
+ * Returns all needs of a statement.
+ *
+ * @param regional the things, such as advisory locks, that the session is content to share only within its region
+ * @param bond what earlier statements have bound the transaction to. That may keep a read from being forwarded
+ */
+export function needsOf(
+  analysis: StatementAnalysis,
+  hasTenant = false,
+  regional: readonly PerDatabase[] = [],
+  bond?: Circumstances['bond'],
+): readonly Needed[] {
+  let known = KNOWN.get(analysis)
+  if (known === undefined) KNOWN.set(analysis, (known = new Map()))
+  const key = (hasTenant ? 'tenant' : '') + (bond ?? '') + regional.join()
+  let needs = known.get(key)
+  if (needs === undefined) known.set(key, (needs = findNeeds(analysis, { hasTenant, regional, bond })))
+  return needs
+}
+
+function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): Needed[] {
+  const { hasTenant } = circumstances
+  const narrowed = hasTenant ? { ...analysis, ...analysis.bySettings } : analysis
+  const alone = (placement: Placement): Outcome => tryOut(analysis, { ...circumstances, bond: undefined }, placement)
+  // A statement that the first move breaks cannot be harmed by a further change.
+  const afterSplit = alone(SPLIT)
+  if (afterSplit.isRefused) return [{ need: 'one-owner', why: whyOneOwner(narrowed, afterSplit) }]
+
+  const needs: Needed[] = []
+  const ofRows = needOfRows(narrowed, hasTenant, (placement) => tryOut(analysis, circumstances, placement))
+  const afterMove = alone(hasTenant ? { ...SPLIT, isOutsideRegion: true } : MOVED)
+  if (afterMove.isRefused && (hasTenant || ofRows?.need !== 'rows-of-one-owner'))
+    needs.push({ need: 'tenant-at-home', why: useIn(afterMove) ?? whyTenantAtHome(narrowed) })
+  if (ofRows !== undefined) needs.push(ofRows)
+
+  const outsideHome = alone({ ...SPLIT, homeAt: 'other' })
+  if (outsideHome.isRefused && (hasTenant || alone({ ...MOVED, homeAt: 'other' }).isRefused)) {
+    const why = [analysis.regional, analysis.homeOnly ?? 'writes or locks global rows'].filter(Boolean).join(', and ')
+    needs.push({ need: hasTenant ? 'owner-at-home' : 'at-home', why: useIn(outsideHome) ?? why })
+  }
+  return needs
+}
+
+/** Returns what a statement needs once restrictions have left its database, or all databases, without some tenants. */
+function needOfRows(
+  analysis: StatementAnalysis,
+  hasTenant: boolean,
+  tryIn: (placement: Placement) => Outcome,
+): Needed | undefined {
+  const { reach, why = 'reads rows of any tenant' } = analysis
+  if (reach === 'none' || (hasTenant && (reach !== 'open' || analysis.onlyInserts === true))) return undefined
+  // Probes must serve the statement when no database has all rows. A session's own tenant is in its own database.
+  const isProbed = (): boolean =>
+    (hasTenant ? [SPLIT] : [SPLIT, MOVED]).every((each) => !tryIn({ ...each, complete: [] }).isRefused)
+  if (mayWriteSeveralTenants(analysis))
+    return { need: 'rows-of-one-owner', why, route: isProbed() ? 'probed' : undefined }
+
+  const ofLocalTenant = tryIn({ ...SPLIT, complete: ['other'] })
+  const ofRestrictedTenant = tryIn({ ...MOVED, complete: ['other'] })
+  if (ofLocalTenant.isRefused || ofLocalTenant.needsOthers === true) {
+    const runsAtOwner = !ofRestrictedTenant.isRefused || (hasTenant && analysis.targetPins !== undefined)
+    const route = !runsAtOwner ? undefined : ofLocalTenant.isRefused ? 'owner' : 'forwarded'
+    return { need: 'complete-copy', why, route: isProbed() ? 'probed' : route }
+  }
+  const { isRefused, needsOthers } = ofRestrictedTenant
+  if (!(isRefused || needsOthers === true) || tryIn(MOVED).isRefused) return undefined
+  return { need: 'row-in-copy', why: whyRowInCopy(analysis), route: isRefused ? undefined : 'forwarded' }
+}
+
+/** Only the rows that such a statement finds show whether it has two owners, in which case a database refuses it. */
+function mayWriteSeveralTenants(analysis: StatementAnalysis): boolean {
+  const { reach, writes, targetPins, copyTenant, insertsOneRow } = analysis
+  if (reach !== 'open' || !writes.has('tenant') || (targetPins ?? copyTenant) !== undefined) return false
+  return insertsOneRow !== true && selectionOf(analysis) !== 'local'
+}
+
+/** Describes the feature that databases do not share, if the statement was refused for one. */
+function useIn({ refusal }: Outcome): string | undefined {
+  const use = refusal?.use
+  return use === 'schema' ? `${USES.schema} without meridian schema run` : use && USES[use]
+}
+
+function whyOneOwner({ unproven, ownerOnly, why }: StatementAnalysis, outcome: Outcome): string {
+  return useIn(outcome) ?? unproven ?? `${ownerOnly ?? 'locks rows'}, and ${why}`
+}
+
+/** Describes what a statement uses that does not move with its tenant, as a clause to append. */
+function andWhatStays({ regional, homeOnly, writes, locks }: StatementAnalysis): string {
+  const global = writes.has('global') ? 'writes global rows' : locks.has('global') ? 'locks global rows' : undefined
+  const other = regional ?? homeOnly ?? global
+  return other === undefined ? '' : `, and ${other}`
+}
+
+function whyTenantAtHome(analysis: StatementAnalysis): string {
+  if (analysis.copyTenant !== undefined) return 'uses COPY FROM, which cannot go to another region'
+  const verb = analysis.writes.has('tenant') ? 'writes' : 'locks'
+  return partsOf(analysis)[0]?.why ?? `${verb} rows of a tenant${andWhatStays(analysis)}`
+}
+
+function whyRowInCopy(analysis: StatementAnalysis): string {
+  const key = analysis.pins.find((pin) => pin.key)?.key
+  if (key !== undefined) return `names its tenant only by ${key.table}.${key.column}`
+  if (analysis.why !== undefined) return 'names its tenants only indirectly'
+  return `reads rows of a tenant${andWhatStays(analysis)}`
+}

@@ -1,0 +1,82 @@
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import type { PerDatabase } from '../statements/effects.ts'
+import { lockStatementIn } from '../statements/lock-statement.ts'
+import { needsOf } from './need.ts'
+import type { Need, Needed } from './need.ts'
+
+// Statements that each work after a move can still fail together, because a transaction runs in one database. For example,
+// `NOTIFY news` binds its transaction to the session's database, so a following UPDATE cannot go to the
+// owner of its tenant.
+
+/** How a transaction holds rows. The verb continues "This transaction". */
+type Hold = 'writes' | 'locks' | undefined
+
+const holdOf = ({ writes, locks }: StatementAnalysis, kind: 'tenant' | 'global', before?: Hold): Hold =>
+  writes.has(kind) ? 'writes' : (before ?? (locks.has(kind) ? 'locks' : undefined))
+
+/** Derives the needs of the statements of one transaction, with regard to the statements before them. */
+export class TransactionNeeds {
+  #tenant: Hold
+  #global: Hold
+  /** What binds the transaction to the database of its session, such as `uses NOTIFY`. */
+  #regional: string | undefined
+  /** What binds the transaction to the home, such as `changes a role`. */
+  #homeOnly: string | undefined
+  #createsTenant = false
+  /** A write of global rows can be repeated in any database, but their locks exist only at the home. */
+  #locksGlobal = false
+  /** The needs of the whole transaction that one of its statements has been given. */
+  readonly #given: Need[] = []
+
+  /** Returns the needs of the transaction's next statement. The parameters are those of `needsOf`. */
+  next(analysis: StatementAnalysis, hasTenant: boolean, regional: readonly PerDatabase[]): Needed[] {
+    // A statement that only takes or releases advisory locks runs on another connection, and binds its transaction to nothing.
+    if (analysis.regional !== undefined && lockStatementIn(analysis.shape) !== undefined) return []
+    const needs = this.#ownNeeds(analysis, hasTenant, regional)
+    const isFirst = (this.#tenant ?? this.#global ?? this.#regional ?? this.#homeOnly) === undefined
+    this.#createsTenant ||= this.#tenant === undefined && analysis.reach === 'insert' && analysis.pins.length === 0
+    this.#tenant = holdOf(analysis, 'tenant', this.#tenant)
+    // With a named tenant, `needsOf` covers global row locks, advisory locks, notifications and local tables.
+    if (!hasTenant || analysis.writes.has('global')) this.#global = holdOf(analysis, 'global', this.#global)
+    this.#locksGlobal ||= !hasTenant && analysis.locks.has('global')
+    if (!hasTenant) this.#regional ??= analysis.regional
+    if (analysis.changesRoles === true) this.#homeOnly ??= analysis.homeOnly
+    for (const needed of this.#together()) {
+      if (this.#given.includes(needed.need)) continue
+      this.#given.push(needed.need)
+      // Without a named tenant, `needsOf` also covers a single statement that does both things.
+      if ((hasTenant || !isFirst) && !needs.some(({ need }) => need === needed.need)) needs.push(needed)
+    }
+    return needs
+  }
+
+  /** Returns the needs of a statement itself, which may no longer be forwarded if its transaction cannot leave. */
+  #ownNeeds(analysis: StatementAnalysis, hasTenant: boolean, regional: readonly PerDatabase[]): Needed[] {
+    const atHome = this.#homeOnly ?? (this.#locksGlobal ? 'locks global rows' : undefined)
+    const bond = this.#regional ? 'regional' : atHome ? 'home' : this.#tenant && 'tenant'
+    return needsOf(analysis, hasTenant, regional, bond).map((needed) => {
+      const { need, why, route } = needed
+      const isRead = need === 'complete-copy' || need === 'row-in-copy'
+      if (bond === undefined || !isRead || route === 'probed') return needed
+      const earlier = this.#regional ?? atHome ?? `${this.#tenant} rows of a tenant`
+      return { need, why: `${why}, in a transaction that ${earlier}`, route }
+    })
+  }
+
+  #together(): Needed[] {
+    const needs: Needed[] = []
+    const add = (need: Need, first: string, second: string): void =>
+      void needs.push({ need, why: `is in a transaction that ${first}, and ${second}` })
+    // A transaction that creates its tenant does not depend on the places of existing tenants.
+    const [tenant, global, regional] = [this.#createsTenant ? undefined : this.#tenant, this.#global, this.#regional]
+    if (tenant && regional) add('tenant-at-home', `${tenant} rows of a tenant`, regional)
+    if (global && regional) add('at-home', `${global} global rows`, regional)
+    if (this.#homeOnly && regional) add('at-home', this.#homeOnly, regional)
+    if (tenant && this.#homeOnly) add('tenant-with-home', `${tenant} rows of a tenant`, this.#homeOnly)
+    if (tenant && global) {
+      const need = this.#locksGlobal ? 'tenant-with-home' : 'mixed-write'
+      add(need, `${tenant} rows of a tenant`, `${this.#locksGlobal ? 'locks' : global} global rows`)
+    }
+    return needs
+  }
+}

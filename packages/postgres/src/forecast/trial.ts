@@ -1,0 +1,226 @@
+// Plays one statement through the proxy's own routing function, in an imagined cluster of two healthy databases: the session's
+// `own` and one `other`. This shows what a placement of tenants would do to the statement. A tenant's owner is the one database
+// that may write it, and the home is the database that writes global rows.
+
+import type { Facts, Owned, ProbeExtent } from '../routing/facts.ts'
+import type { Route } from '../routing/outcomes.ts'
+import { mayGo } from '../routing/pinning.ts'
+import { route } from '../routing/route.ts'
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import type { PerDatabase } from '../statements/effects.ts'
+import { lockStatementIn } from '../statements/lock-statement.ts'
+import type { ProbePlan } from '../statements/probe-plan.ts'
+
+type Database = 'own' | 'other'
+
+export interface Placement {
+  /** The owner of the rows that the statement writes, locks or selects. */
+  readonly tenantAt: Database
+  readonly homeAt: Database
+  /** The databases that have a copy of all tenants. */
+  readonly complete: readonly Database[]
+  /** The session's tenant has led it out of its proxy's region. */
+  readonly isOutsideRegion?: boolean
+}
+
+/** The session of a statement, and what its transaction has done before. */
+export interface Circumstances {
+  /** The session has named a tenant. A confined statement is then assumed to use only that. */
+  readonly hasTenant: boolean
+  /** The things, such as advisory locks, that the session is content to share only within its region. */
+  readonly regional: readonly PerDatabase[]
+  /** The transaction is `regional`, as after NOTIFY, or has locked or written rows at the `home` or at its `tenant`'s owner. */
+  readonly bond?: 'regional' | 'home' | 'tenant' | undefined
+}
+
+export interface Outcome {
+  readonly isRefused: boolean
+  /** The route, if the proxy itself refuses the statement, and not the triggers of a database. */
+  readonly refusal?: Extract<Route, { kind: 'refuse' }>
+  /** The statement was forwarded to a complete copy, or other databases had to be asked for its rows. */
+  readonly needsOthers?: boolean
+}
+
+/** Where the transaction is, and what the proxy has asked there. */
+interface Position {
+  readonly database: Database
+  readonly hops: number
+  readonly wasRerouted: boolean
+  readonly asked: readonly string[]
+}
+
+/**
+ * Returns where probes (queries with the statement's own conditions) are likely to find a statement's tenants, if they serve it
+ * outside a transaction block too. `local` means that global rows lead to the tenants.
+ */
+export const selectionOf = ({ probePlan, writes }: StatementAnalysis): ProbePlan['selection'] =>
+  writes.size === 0 || (writes.size === 1 && probePlan?.hasOnlyTarget === true) ? probePlan?.selection : undefined
+
+/** Follows a statement from database to database, until it has run or is refused. */
+export function tryOut(analysis: StatementAnalysis, circumstances: Circumstances, placement: Placement): Outcome {
+  const { bond } = circumstances
+  const start = bond === 'tenant' ? placement.tenantAt : bond === 'home' ? placement.homeAt : 'own'
+  const destinations = {
+    owner: placement.tenantAt,
+    home: placement.homeAt,
+    'session-database': 'own',
+    'complete-copy': 'other',
+  } as const
+  let position: Position = { database: start, hops: 0, wasRerouted: false, asked: [] }
+  let needsOthers = false
+  for (;;) {
+    const facts = factsOf(analysis, circumstances, placement, position)
+    const next = route(analysis, facts)
+    if (next.kind === 'refuse') return { isRefused: true, refusal: next }
+    // Nothing lags in a trial, so a wait would never end.
+    if (next.kind === 'wait') return { isRefused: true }
+    if (next.kind === 'ask') {
+      const findsLocally = selectionOf(analysis) === 'local' && analysis.targetPins === undefined
+      needsOthers ||= !findsLocally || position.database !== placement.tenantAt
+      position = { ...position, asked: [...position.asked, next.reason] }
+    } else if (next.kind === 'go') {
+      if (next.to === 'lock-connection' || next.to === 'new-snapshot') return { isRefused: false }
+      needsOthers ||= next.to === 'complete-copy'
+      position = { database: destinations[next.to], hops: position.hops + 1, wasRerouted: false, asked: [] }
+    } else {
+      const verdict = fenceVerdict(analysis, facts, placement, position.database)
+      if (verdict === 'accepted' || verdict === 'refused') return { isRefused: verdict === 'refused', needsOthers }
+      position = { database: verdict, hops: position.hops + 1, wasRerouted: true, asked: [] }
+    }
+  }
+}
+
+/**
+ * Returns what becomes of a statement that the proxy lets run. The triggers of a database (its fence) refuse rows that it does
+ * not own, and the proxy then replays the transaction at their owner if it can.
+ */
+function fenceVerdict(
+  analysis: StatementAnalysis,
+  facts: Facts,
+  { tenantAt, homeAt }: Placement,
+  database: Database,
+): 'accepted' | 'refused' | Database {
+  const { writes, locks, copyTenant } = analysis
+  const at = { analysis, facts, owner: 'unknown' } as const
+  if (writes.has('tenant') && database !== tenantAt)
+    return copyTenant === undefined && mayGo(at, 'owner') ? tenantAt : 'refused'
+  // `TransactionNeeds` announces a session that writes global rows in the database of its tenant.
+  if (!writes.has('global') || database === homeAt || (facts.session.hasTenant && database === 'own')) return 'accepted'
+  return !writes.has('tenant') && !locks.has('tenant') && mayGo(at, 'home') ? homeAt : 'refused'
+}
+
+const [yes, no] = [(): boolean => true, (): boolean => false]
+
+function factsOf(
+  analysis: StatementAnalysis,
+  { hasTenant, regional, bond }: Circumstances,
+  placement: Placement,
+  position: Position,
+): Facts {
+  const { database, hops, wasRerouted } = position
+  const isComplete = placement.complete.includes(database)
+  return {
+    session: {
+      hasTenant,
+      hasLastingTenant: hasTenant,
+      // A name that the catalog lacks is assumed to be a temporary table.
+      mayHaveObstacles: (analysis.bySettings?.conditions?.length ?? 0) > 0,
+      usesLockConnection: true,
+      holdsLocksAtHome: false,
+      areSettingsKnown: true,
+      hasValidMaxAge: true,
+      isSerializable: false,
+      keepsSnapshot: false,
+      keepsToOwned: false,
+      regional,
+    },
+    transaction: {
+      isOpen: bond !== undefined,
+      isAnswered: true,
+      hasFailed: false,
+      isReplaying: wasRerouted,
+      mayBeginAgain: false,
+      isDiverted: hops > 0,
+      isAway: database !== 'own',
+      isForwarded: hops > 0 && !placement.complete.includes('own'),
+      wasRerouted,
+      wasSentHome: false,
+      hops,
+      regional: bond === 'regional' ? 'is tied to its region' : undefined,
+      hasLocked: bond === 'home',
+      hasWritten: bond === 'tenant',
+      mayHaveWritten: bond === 'tenant',
+      hasWrittenGlobal: false,
+      hasWrittenOnlyGlobal: false,
+      isApartFromSession: no,
+      hasOldSnapshot: no,
+      hasUnusedSnapshot: no,
+      wouldReplayAtHome: no,
+    },
+    database: {
+      state: isComplete ? 'complete' : 'absent',
+      ownsAll: false,
+      hasChecks: true,
+      hasChecksForTenants: true,
+      isReading: database === 'own' && placement.isOutsideRegion !== true,
+      isCatalogFresh: true,
+      hasPolled: true,
+      hasLatest: true,
+      isOlderThanLock: false,
+      isHome: () => database === placement.homeAt,
+      isCurrent: () => isComplete,
+      isFollowing: () => isComplete,
+      hasNamedTenant: no,
+      completeOwners: () => (['none', 'some', 'all'] as const)[placement.complete.length] ?? 'all',
+      hasOwners: yes,
+      completeCopy: () => (placement.complete.length > 0 ? 'current' : undefined),
+    },
+    statement: {
+      isQuery: true,
+      isReadLater: false,
+      isAtomic: true,
+      isRejected: false,
+      rewinds: false,
+      worksAfterRewind: false,
+      worksAfterEnd: false,
+      lock: lockStatementIn(analysis.shape),
+      hasWaitedFully: false,
+      isOverdue: no,
+      onlyEnds: no,
+      usesLocalTable: () => analysis.writes.has('local') && (analysis.localNames?.length ?? 0) > 0,
+    },
+    answers: answersOf(analysis, hasTenant, placement, position),
+  }
+}
+
+function answersOf(
+  analysis: StatementAnalysis,
+  hasTenant: boolean,
+  { tenantAt, complete }: Placement,
+  { database, asked }: Position,
+): Facts['answers'] {
+  const owned: Owned = { owner: database === tenantAt ? 'here' : 'elsewhere' }
+  const hasRows = database === tenantAt || complete.includes(database)
+  const selection = selectionOf(analysis)
+  const probed = (extent: ProbeExtent): Owned & { isConclusive: boolean } =>
+    selection === 'local' || selection === extent
+      ? { ...owned, isConclusive: true }
+      : { owner: 'unknown', isConclusive: false }
+  return {
+    // Only a session that has named a tenant is known to have the settings that confine its statements.
+    underSettings: () => (hasTenant ? { ...analysis, ...analysis.bySettings } : analysis),
+    namesOnlySessionTenant: no,
+    ownerOf: ({ reach, pins }) => {
+      if (reach === 'open') return { owner: 'unknown' }
+      if (pins.length === 0) return { owner: 'here' }
+      return hasRows || !pins.some(({ key }) => key) ? owned : { owner: 'missing' }
+    },
+    visibleRows: 'all',
+    nextOwner: asked.includes('next-owner') ? owned : undefined,
+    probed: (extent) => (asked.includes('probes') ? probed(extent) : undefined),
+    obstacles: ['temporary tables'],
+    confirmedUses: [],
+    isShadowed: false,
+    keepsOwnLocks: false,
+  }
+}

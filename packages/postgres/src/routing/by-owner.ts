@@ -1,0 +1,156 @@
+// Routes a statement once it is known who owns its rows. It runs at that owner, or on a complete and current copy of its rows,
+// or not at all. This prevents answers such as `DELETE 0` from a copy that does not have the row yet.
+//
+// The fence is a database's check that refuses writes to tenants that it does not own; the proxy then replays the transaction
+// at the owner. The home is the database that owns the global tables. A statement's `pins` are the conditions that confine it
+// to tenants, and its `reach` is `none` if it uses no tenant table. An owner is `unasked` until the statement's keys have been
+// looked up, `missing` if a key has no row here, and `frozen` if it is this database, but a move has closed its fence.
+
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import { actionForOwner, needsLatest, RUNS_UNPROVEN } from './demands.ts'
+import { areChecksOn, copyFor } from './facts.ts'
+import type { Facts, Situation } from './facts.ts'
+import { refuse, run, wait } from './outcomes.ts'
+import type { Route } from './outcomes.ts'
+import { mayGo, needsHome, regionalUseOf } from './pinning.ts'
+import { IN_EACH_REGION, refusal, SPLIT } from './reasons.ts'
+import type { RouteName } from './reasons.ts'
+import { causeOf, routeWithoutCopy } from './without-copy.ts'
+
+const goHome = (reason: RouteName): Route => ({ kind: 'go', to: 'home', reason })
+const goToOwner = ({ key }: Situation, reason: RouteName): Route => ({ kind: 'go', to: 'owner', key, reason })
+const lookUpKeys = ({ analysis }: Situation): Route => ({ kind: 'ask', reason: 'keys', part: analysis })
+
+export function routeByOwner(at: Situation): Route {
+  const { reach, writes, pins, regional, onlyInserts, copyTenant } = at.analysis
+  const { session, transaction, statement } = at.facts
+  const forHome = routeToHome(at)
+  if (forHome !== undefined) return forHome
+  // A statement that is tied to its region, as by NOTIFY or a local table, must go back to the session's own database.
+  if (regional !== undefined && transaction.isAway)
+    return mayGo(at, 'anywhere')
+      ? { kind: 'go', to: 'session-database', reason: 'uses-regional-state' }
+      : refuse(refusal('tied-to-region', { use: regional }))
+  const action = actionForOwner(at)
+  if (reach === 'none')
+    return action === undefined || session.keepsToOwned ? run('no-tenant-rows') : atUnknownOwner(at, action)
+  // This INSERT creates a tenant whose id the database generates. If another database owns that id, the fence refuses it.
+  if (reach === 'insert' && pins.length === 0) return run('fence-decides')
+  if (session.keepsToOwned && reach !== 'insert' && !writes.has('global')) return run('owned-rows-only')
+  if (at.owner === 'here') return run('owned-here')
+  if (session.hasTenant && !transaction.isAway && onlyInserts === true && at.owner === 'unknown')
+    return run('fence-decides')
+  if (action !== undefined) return atOwner(at, action)
+  // The proxy adds a condition to a COPY FROM in a Query, which stops it at the first row of another owner.
+  if (copyTenant !== undefined && statement.isQuery) return run('fence-decides')
+  return routeWrite(at) ?? routeRead(at)
+}
+
+/** Whether the fence is certain to refuse a statement for its global row. Going at once keeps that error out of the log. */
+const wouldBeRefused = ({ insertsGlobalRow }: StatementAnalysis, facts: Facts): boolean =>
+  insertsGlobalRow === true && areChecksOn(facts) && facts.transaction.wouldReplayAtHome()
+
+/** Whether a statement may have to go to the home, although it locks nothing. */
+export function mayNeedHome(analysis: StatementAnalysis, facts: Facts): boolean {
+  if (wouldBeRefused(analysis, facts)) return true
+  const mayMissRows = analysis.searchesGlobal === true && !facts.database.isFollowing()
+  return (analysis.homeOnly !== undefined || mayMissRows) && facts.database.isHome() !== true
+}
+
+/** Returns undefined if the statement need not go to the home, or is there. */
+function routeToHome(at: Situation): Route | undefined {
+  const { analysis, facts } = at
+  const { homeOnly, locks, searchesGlobal, insertsGlobalRow, reach } = analysis
+  const { session, transaction, database, statement } = facts
+  if (!(needsHome(analysis) || searchesGlobal || insertsGlobalRow) || database.isHome() === true) return undefined
+  if (homeOnly !== undefined)
+    return mayGo(at, 'home') ? goHome('needs-home') : refuse(refusal('cannot-go-home', { action: homeOnly }))
+  // A session with a tenant is not sent to the home for a lock. It may lock global rows only if its tenant is there.
+  if (locks.has('global') && !session.hasTenant)
+    return mayGo(at, 'anywhere') ? goHome('locks-global-rows') : refuse(refusal('global-lock-after-write'))
+  // Without a complete copy here, the home may lack a tenant too, and could not repeat even a write that has found no row.
+  const writesGlobalHere = transaction.hasWrittenGlobal || (transaction.mayHaveWritten && database.state === 'absent')
+  // An UPDATE or DELETE of global rows is normally rerouted when the fence refuses a row. A lagging copy may lack that row,
+  // so the statement would silently change nothing.
+  const mayMissRows =
+    searchesGlobal === true && reach === 'none' && statement.isAtomic && !writesGlobalHere && !database.isFollowing()
+  return (mayMissRows || wouldBeRefused(analysis, facts)) && mayGo(at, 'home')
+    ? goHome('writes-global-rows')
+    : undefined
+}
+
+/** A write goes to its owner if it can. Returns undefined if the statement is to be routed like a read. */
+function routeWrite(at: Situation): Route | undefined {
+  if (!at.analysis.writes.has('tenant')) return undefined
+  if (at.owner === 'unasked') return lookUpKeys(at)
+  if (at.owner === 'frozen') return awaitFence(at, 'writes-tenant')
+  if (at.owner !== 'elsewhere') return undefined
+  if (mayGo(at, 'owner')) return goToOwner(at, 'writes-tenant')
+  // The transaction cannot leave. With a copy, the write may still run here: it matches no row, or the fence refuses it.
+  const mayTryHere = regionalUseOf(at) === undefined && copyFor(at) !== 'absent' && !needsHome(at.analysis)
+  return mayTryHere ? undefined : refuseOtherOwner(at, 'writes rows')
+}
+
+/** A read uses a current copy, or else goes to its owner. */
+function routeRead(at: Situation): Route {
+  const { transaction, database, statement } = at.facts
+  if (at.owner === 'unasked' && needsLatest(at)) return lookUpKeys(at)
+  const copy = copyFor(at)
+  if (copy === 'current' && !transaction.hasOldSnapshot()) return onCopy(at)
+  // A copy that follows all owners will have the commits that forwarding or an advisory lock demands in a moment.
+  const isCatchingUp =
+    copy === 'late' && (transaction.isForwarded || database.isOlderThanLock) && database.isFollowing()
+  if (isCatchingUp && !statement.isOverdue()) return wait('copy')
+  if (at.owner === 'unasked') return lookUpKeys(at)
+  // Leaving costs a replay of the transaction. A copy that seems late is polled first, because it may be current after all.
+  const isOwnerKnown = at.owner === 'elsewhere' || at.owner === 'frozen'
+  if (isOwnerKnown && mayGo(at, 'owner') && (database.hasPolled || copy !== 'late'))
+    return goToOwner(at, copy === 'absent' ? 'no-local-copy' : 'late-local-copy')
+  return routeWithoutCopy(at, copy)
+}
+
+/** Routes a statement that the copy may answer, if it is recent enough. */
+function onCopy(at: Situation): Route {
+  const copy = copyFor(at)
+  if (copy !== 'current' || at.facts.transaction.hasOldSnapshot()) return routeWithoutCopy(at, copy)
+  return at.facts.database.hasLatest || !needsLatest(at) ? run('current-copy') : routeWithoutCopy(at, 'late')
+}
+
+/** Routes a statement that no copy can answer. For example, only the owner's locks keep writers out. */
+function atOwner(at: Situation, action: string): Route {
+  if (at.owner === 'unasked') return lookUpKeys(at)
+  if (at.owner === 'frozen') return awaitFence(at, 'owner-must-run')
+  if (at.owner === 'elsewhere')
+    return mayGo(at, 'owner') ? goToOwner(at, 'owner-must-run') : refuseOtherOwner(at, action)
+  // The statement's key has no row, so there is nothing to lock.
+  return at.owner === 'missing' ? onCopy(at) : atUnknownOwner(at, action)
+}
+
+/** Going to the owner of a frozen tenant means waiting until its fence opens, here or in the next owner. */
+const awaitFence = (at: Situation, reason: RouteName): Route =>
+  mayGo(at, 'anywhere') ? goToOwner(at, reason) : run('fence-decides')
+
+/** The statement's tenants are unknown, so only a database that owns them all will do. */
+function atUnknownOwner(at: Situation, action: string): Route {
+  const { database, statement } = at.facts
+  if ((!database.hasPolled || database.state === 'owner') && !statement.isOverdue()) return wait('ownership')
+  if (action !== RUNS_UNPROVEN) return refuse(refusal('needs-one-owner', { action, cause: causeOf(at) }))
+  return refuse(refusal('not-safe-on-copy', { cause: at.analysis.unproven ?? '', remedy: remedyForUnproven(at) }))
+}
+
+/** Returns the remedy for code that the analyzer cannot follow, which runs only at the owner of a named tenant. */
+function remedyForUnproven({ analysis: { homeOnly, changesRoles }, facts }: Situation): string {
+  const stable = 'Declare a function that only reads as STABLE.'
+  if (homeOnly !== undefined) {
+    const other = changesRoles === true ? 'Or send the command for the role as a statement of its own.' : stable
+    return `It also ${homeOnly}, which needs the home. Name a tenant that the home owns, by SET LOCAL meridian.key. ${other}`
+  }
+  if (facts.session.hasTenant && facts.transaction.isAway)
+    return `Its transaction has left the region of its tenant. ${SPLIT} ${stable}`
+  return `Name the tenant that it works for, by SET LOCAL meridian.key. ${stable} ${IN_EACH_REGION}`
+}
+
+function refuseOtherOwner(at: Situation, action: string): Route {
+  const use = regionalUseOf(at)
+  return refuse(use === undefined ? refusal('second-owner', { action }) : refusal('tied-to-region', { use }))
+}

@@ -1,0 +1,230 @@
+// Everything that `route` may know besides the analysis of a statement. The proxy fills these facts in from a real session,
+// and a forecast from an imagined one. A fact that is costly to compute is a function, which changes nothing.
+//
+// Each tenant has one owner, the only database that may write it; triggers (the fence) enforce that. Other databases may have
+// a replicated copy, which lags. The home is the database that owns the global tables. A replay rolls a transaction back, and
+// sends its messages to another database.
+
+import type { Key } from '@meridian/topology'
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import type { PerDatabase } from '../statements/effects.ts'
+import type { LockStatement } from '../statements/lock-statement.ts'
+
+/** @internal */
+export interface Facts {
+  readonly session: SessionFacts
+  readonly transaction: TransactionFacts
+  readonly database: DatabaseFacts
+  readonly statement: StatementFacts
+  readonly answers: Answers
+}
+
+interface SessionFacts {
+  /** The session or its transaction has named a tenant. */
+  readonly hasTenant: boolean
+  /** The session has named a tenant that outlasts the transaction. */
+  readonly hasLastingTenant: boolean
+  /** The session may have state that cannot move to another database, such as temporary tables. */
+  readonly mayHaveObstacles: boolean
+  /** The session's lock connection, a second connection to the home, holds advisory locks, or has done so in this transaction. */
+  readonly usesLockConnection: boolean
+  readonly holdsLocksAtHome: boolean
+  /** If this is false, the settings below may be out of date. */
+  readonly areSettingsKnown: boolean
+  readonly hasValidMaxAge: boolean
+  readonly isSerializable: boolean
+  /** All statements of the transaction read one snapshot, as under REPEATABLE READ. */
+  readonly keepsSnapshot: boolean
+  /** `meridian.rows` is `owned`: the session deals with the rows of this database only. */
+  readonly keepsToOwned: boolean
+  /** `meridian.regional`: the features that the session is content to share only within its database. */
+  readonly regional: readonly PerDatabase[]
+}
+
+export interface TransactionFacts {
+  /** The database is not idle. Otherwise the statement begins its transaction. */
+  readonly isOpen: boolean
+  /** The database has answered every message so far. */
+  readonly isAnswered: boolean
+  /** After an error, the database rejects statements until a ROLLBACK or a Sync. */
+  readonly hasFailed: boolean
+  readonly isReplaying: boolean
+  /** The transaction is open and sound, and the proxy is free to roll it back and begin it again. */
+  readonly mayBeginAgain: boolean
+  /** The transaction is routed apart from its session, because it has named a tenant or the proxy has led it. */
+  readonly isDiverted: boolean
+  /** The proxy has led the transaction away from the database of its tenant, or of its session. */
+  readonly isAway: boolean
+  /** The transaction has left a database that lacks some tenants. */
+  readonly isForwarded: boolean
+  /** The fence has refused a write, and the transaction was replayed for that. */
+  readonly wasRerouted: boolean
+  /** The transaction was replayed at the home for a global write, before the fence could refuse that. */
+  readonly wasSentHome: boolean
+  /** How often the transaction has changed its database. */
+  readonly hops: number
+  /** What an earlier statement has tied to the region, as a phrase that continues "this transaction", such as `uses NOTIFY`. */
+  readonly regional: string | undefined
+  /** A statement has locked rows or changed a role in this database. */
+  readonly hasLocked: boolean
+  /** A command tag has shown that rows were changed. */
+  readonly hasWritten: boolean
+  /** A statement may have changed tenant rows in this database, also in WITH or in a function, which no command tag shows. */
+  readonly mayHaveWritten: boolean
+  readonly hasWrittenGlobal: boolean
+  /** The transaction has written nothing but global rows, and can write them again in any database. */
+  readonly hasWrittenOnlyGlobal: boolean
+  /** The transaction runs in another database than the one in which its session would run COMMIT PREPARED. */
+  isApartFromSession(): boolean
+  /** The transaction keeps a snapshot that was taken while the copy was not current. */
+  hasOldSnapshot(): boolean
+  /** The transaction keeps a snapshot from which the client has read nothing yet, so that it could begin again. */
+  hasUnusedSnapshot(): boolean
+  /** If the fence refused this statement for a global write, the proxy would certainly replay the transaction at the home. */
+  wouldReplayAtHome(): boolean
+}
+
+/** The database in which the statement is about to run. The proxy polls it for the state of its copy. */
+interface DatabaseFacts {
+  /**
+   * What the last poll has found, if there was one. `owner`: the fence has every range, though one may be frozen for a move.
+   * `complete`: the database has a copy of all other tenants. `coming`: it will. `absent`: no complete copy is planned.
+   */
+  readonly state: 'owner' | 'complete' | 'coming' | 'absent' | undefined
+  /** The database owns every tenant, and no move has begun. */
+  readonly ownsAll: boolean
+  /** Whether the proxy's checks are switched on at all, and for sessions with a tenant. If not, statements are only counted. */
+  readonly hasChecks: boolean
+  readonly hasChecksForTenants: boolean
+  /** This is the reading database, in which the proxy runs sessions without a tenant. */
+  readonly isReading: boolean
+  /** The proxy's catalog, by which it has analyzed the statement, is known to match the schema. */
+  readonly isCatalogFresh: boolean
+  /** The last poll was sent after the statement had arrived. */
+  readonly hasPolled: boolean
+  /** The copy has every commit from before the statement arrived, and not only those older than `meridian.max_age`. */
+  readonly hasLatest: boolean
+  /** The copy may lack commits from before the session got its last advisory lock. */
+  readonly isOlderThanLock: boolean
+  /** Undefined while no home is known. */
+  isHome(): boolean | undefined
+  /** The copy is complete, and recent enough for this session. */
+  isCurrent(): boolean
+  /** A recent poll has found the copy complete and within the default age, so it follows all other databases. */
+  isFollowing(): boolean
+  /** The database has the rows of the tenant that the session or its transaction has named. */
+  hasNamedTenant(): boolean
+  /** Whether all, some or none of the owners keep a copy of every tenant. */
+  completeOwners(): 'all' | 'some' | 'none'
+  /** Some owner of tenants has a database at the moment. */
+  hasOwners(): boolean
+  /** The state of another owner's copy of all tenants. Undefined if there is none. */
+  completeCopy(): 'current' | 'late' | undefined
+}
+
+/** The client's message, which is a Query or a Bind. */
+interface StatementFacts {
+  readonly isQuery: boolean
+  /** The statement's result may be read later: it is a Bind, or opens a cursor. */
+  readonly isReadLater: boolean
+  /** The text is a single query or data change. */
+  readonly isAtomic: boolean
+  /** The database is certain to reject the statement, because its transaction has failed. */
+  readonly isRejected: boolean
+  /** The text returns to a savepoint. */
+  readonly rewinds: boolean
+  /** The text has further statements after ROLLBACK TO, or after the end of the transaction. */
+  readonly worksAfterRewind: boolean
+  readonly worksAfterEnd: boolean
+  /** Set if the text only takes or releases advisory locks. */
+  readonly lock: LockStatement | undefined
+  /** The statement has waited for the proxy's whole hold time. */
+  readonly hasWaitedFully: boolean
+  /** The statement has waited for the whole hold time, or briefly for a region that is known to be down. */
+  isOverdue(): boolean
+  /** The text ends the transaction, and does nothing else. */
+  onlyEnds(): boolean
+  /** The statement names a local table, which is not replicated. */
+  usesLocalTable(): boolean
+}
+
+/**
+ * Who owns the tenants that a statement names.
+ *
+ * - `here`: this database. Also if its values can match no row.
+ * - `frozen`: this database by the map, but its fence is not open.
+ * - `elsewhere`: one other database.
+ * - `unasked`: it names rows by their keys, whose tenants have not been looked up yet.
+ * - `missing`: this database has no row with one of its keys.
+ * - `unknown`: it names none, or they have several owners.
+ */
+export type Owner = 'here' | 'frozen' | 'elsewhere' | 'unasked' | 'missing' | 'unknown'
+
+/**
+ * An owner, and the encoded tenant by which a transaction is routed there.
+ *
+ * @internal
+ */
+export interface Owned {
+  readonly owner: Owner
+  readonly key?: Key | undefined
+}
+
+/**
+ * Probes are queries with a statement's own conditions, which find the tenants whose rows it can reach. They run only in the
+ * statement's database, or at the other owners too.
+ *
+ * @internal
+ */
+export type ProbeExtent = 'local' | 'remote'
+
+/** What the statement's values and the database have told so far. While an answer is undefined, `route` may ask for it. */
+interface Answers {
+  /** The analysis under the session's settings, which may confine the statement, as under row-level security. */
+  underSettings(): StatementAnalysis | undefined
+  namesOnlySessionTenant(part: StatementAnalysis): boolean
+  ownerOf(part: StatementAnalysis): Owned
+  /** Which rows the look-ups of keys can see: `some` under row-level security, and `none` for lack of a privilege. */
+  readonly visibleRows: 'all' | 'some' | 'none' | undefined
+  /** The next owner at which to look for a missing row. `moving`: all have been asked, but some tenants were unavailable. */
+  readonly nextOwner: Owned | 'moving' | undefined
+  /** The owner of the tenants that the probes have found. They are not conclusive if those could be any. */
+  probed(extent: ProbeExtent): (Owned & { readonly isConclusive: boolean }) | undefined
+  /** The session's state that cannot move, in words. */
+  readonly obstacles: readonly string[] | undefined
+  /** Those of the statement's `possibleUses` that the database has not ruled out. */
+  readonly confirmedUses: readonly PerDatabase[] | undefined
+  /** The statement changes the definition of temporary relations only. */
+  readonly isShadowed: boolean | undefined
+  /** The session keeps its advisory locks on its own connection, because it has some there, or has asked for that. */
+  readonly keepsOwnLocks: boolean | undefined
+}
+
+/** One part of a statement, with the facts and with the owner of its rows as far as that is known. */
+export interface Situation extends Owned {
+  readonly analysis: StatementAnalysis
+  readonly facts: Facts
+  /** The state of another owner's copy of all tenants, if this database lacks rows that the statement may need. */
+  readonly completeCopy?: 'current' | 'late' | undefined
+  /** The session is known to have state that cannot move. */
+  readonly hasObstacles?: boolean
+}
+
+/**
+ * Whether the proxy's checks apply to this session.
+ *
+ * @internal
+ */
+export const areChecksOn = ({ session, database }: Facts): boolean =>
+  session.hasTenant ? database.hasChecksForTenants : database.hasChecks
+
+/** Whether a statement calls `meridian.owns`, whose result would change if another database answered it. */
+export const asksOwnership = ({ analysis, facts }: Situation): boolean =>
+  analysis.callsOwns === true && (facts.transaction.isForwarded || facts.database.state === 'absent')
+
+/** Returns the state of the copy of other owners' tenants that the statement may use in this database. */
+export function copyFor(at: Situation): 'current' | 'late' | 'absent' {
+  if (asksOwnership(at)) return 'absent'
+  const { database } = at.facts
+  return database.isCurrent() ? 'current' : database.state === 'absent' ? 'absent' : 'late'
+}

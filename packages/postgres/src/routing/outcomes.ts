@@ -1,0 +1,92 @@
+// The five outcomes of routing a statement: run, go, wait, refuse or ask. Each has a reason. The owner of a tenant is the
+// database that may write it, others may have a replicated copy, and the home is the database that owns the global tables.
+
+import type { Key } from '@meridian/topology'
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import type { PerDatabase } from '../statements/effects.ts'
+import type { ProbeExtent } from './facts.ts'
+import type { Refusal, RefusalName, RouteName } from './reasons.ts'
+
+/** The statement runs in the present database. */
+interface Run {
+  readonly kind: 'run'
+  readonly reason:
+    | 'owns-all-tenants'
+    | 'transaction-has-failed'
+    | 'ends-transaction'
+    | 'named-tenant'
+    | 'no-tenant-rows'
+    | 'owned-here'
+    | 'owned-rows-only'
+    | 'current-copy'
+    /** The database's triggers refuse each row of a tenant that it does not own. */
+    | 'fence-decides'
+    | 'checks-are-off'
+}
+
+/**
+ * The statement runs in another place.
+ *
+ * @internal
+ */
+export type Go = { readonly kind: 'go' } & (
+  | { readonly to: 'owner'; readonly key: Key | undefined; readonly reason: RouteName }
+  | { readonly to: 'home' | 'session-database' | 'complete-copy' | 'lock-connection'; readonly reason: RouteName }
+  /** The transaction begins again in the same database. */
+  | { readonly to: 'new-snapshot'; readonly reason: 'needs-latest-rows' }
+)
+
+/**
+ * The statement is routed again after the database has sent its outstanding `responses`, or after the next poll of the
+ * database, which may show a matching `catalog`, a current `copy`, or which ranges the database owns (`ownership`).
+ */
+interface Wait {
+  readonly kind: 'wait'
+  readonly reason: 'responses' | 'catalog' | 'copy' | 'ownership'
+}
+
+interface Refuse {
+  readonly kind: 'refuse'
+  readonly reason: RefusalName
+  readonly refusal: Refusal
+  /** The feature that the statement may not use in this database, if that is the cause. */
+  readonly use?: PerDatabase
+}
+
+/**
+ * The statement is routed again once the caller has fetched the fact that the reason names.
+ *
+ * @internal
+ */
+export type Ask = { readonly kind: 'ask' } & (
+  | { readonly reason: 'settings' | 'setting-values' | 'obstacles' | 'possible-uses' | 'shadowing' | 'lock-settings' }
+  | { readonly reason: 'keys' | 'visible-rows' | 'next-owner'; readonly part: StatementAnalysis }
+  | {
+      readonly reason: 'probes'
+      readonly part: StatementAnalysis
+      readonly extent: ProbeExtent
+      /** The transaction could go to another owner that the probes find. */
+      readonly mayGo: boolean
+    }
+)
+
+/** What the proxy has to do when it sends the statement. */
+interface Duties {
+  /** The statement is a read that a later replay of its transaction in another database need not repeat. */
+  readonly mayLeaveOut?: boolean
+  /** The checks are off, and would have intervened. The statement is counted. */
+  readonly isUnchecked?: boolean
+  /** These probes have found the statement's tenants, and may have to be repeated before the client gets its result. */
+  readonly reliesOnProbes?: ProbeExtent
+  /** Only the settings in this analysis let the statement run here, so they must still hold when its rows are fetched. */
+  readonly reliesOnSettings?: StatementAnalysis
+  /** The statement uses advisory locks or notifications at the home, which end if the home moves. */
+  readonly usesHome?: boolean
+}
+
+/** @internal */
+export type Route = (Run | Go | Wait | Refuse | Ask) & Duties
+
+export const run = (reason: Run['reason']): Route => ({ kind: 'run', reason })
+export const wait = (reason: Wait['reason']): Route => ({ kind: 'wait', reason })
+export const refuse = (refusal: Refusal): Refuse => ({ kind: 'refuse', reason: refusal.name, refusal })

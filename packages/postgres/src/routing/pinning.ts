@@ -1,0 +1,103 @@
+// Decides whether a transaction may leave its database. It leaves by a replay: the proxy rolls it back, and sends its messages
+// to the other database. That would lose its row locks, and the other database would refuse its writes, because only the
+// owner of a tenant may write that. The home is the database that owns the global tables.
+
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import type { Situation, TransactionFacts } from './facts.ts'
+
+/** A transaction changes its database at most so often. */
+const HOPS_MAX = 3
+
+/** Returns what ties the transaction to its region, by this statement or an earlier one. The phrase continues "this transaction". */
+export const regionalUseOf = ({ analysis, facts }: Situation): string | undefined =>
+  facts.transaction.regional ?? analysis.regional
+
+/** Whether a statement locks global rows, or can only run at the home for another reason. */
+export const needsHome = ({ locks, homeOnly }: StatementAnalysis): boolean =>
+  locks.has('global') || homeOnly !== undefined
+
+/** Whether another database could write again all that the transaction has written. */
+const canWriteAgain = ({ hasWrittenOnlyGlobal, hasFailed }: TransactionFacts): boolean =>
+  hasWrittenOnlyGlobal && !hasFailed
+
+const mayHaveWritten = ({ facts: { transaction } }: Situation): boolean =>
+  transaction.mayHaveWritten && !transaction.hasWrittenOnlyGlobal
+
+/** Everything that can keep a transaction in its database. */
+const BONDS = {
+  'has-locked': ({ facts }) => facts.transaction.hasLocked,
+  'has-written': ({ facts: { transaction } }) =>
+    (transaction.hasWritten || transaction.hasWrittenGlobal) && !canWriteAgain(transaction),
+  // A failed transaction is not replayed, so what follows its ROLLBACK in the same text would run here.
+  'has-failed': ({ facts: { transaction, statement } }) =>
+    transaction.hasFailed && (statement.worksAfterRewind || statement.worksAfterEnd),
+  'was-led-here': ({ facts: { transaction } }) =>
+    transaction.isDiverted && (transaction.isReplaying || (transaction.wasRerouted && !canWriteAgain(transaction))),
+  'too-many-hops': ({ facts }) => facts.transaction.hops >= HOPS_MAX,
+  'session-state': ({ hasObstacles }) => hasObstacles === true,
+  // A complete copy would repeat the write without the owner of its rows.
+  'may-have-written-before-forwarding': (at) => at.completeCopy !== undefined && mayHaveWritten(at),
+  'may-have-written': mayHaveWritten,
+  'regional-use': (at) => regionalUseOf(at) !== undefined,
+  'owned-rows-only': ({ facts }) => facts.session.keepsToOwned,
+  'needs-home': ({ analysis }) => needsHome(analysis),
+  'writes-global-rows': ({ analysis }) => analysis.writes.has('global'),
+  // The statement reads any tenant, but its values have chosen this database for the rows that it writes or locks.
+  'has-targets': ({ analysis }) => analysis.targetPins !== undefined,
+  'has-targets-or-unknown-code': ({ analysis: { reach, targetPins, unproven } }) =>
+    reach === 'open' && (targetPins ?? unproven) !== undefined,
+} satisfies Record<string, (at: Situation) => boolean>
+
+type Bond = keyof typeof BONDS
+
+const ALWAYS: readonly Bond[] = [
+  'has-locked',
+  'has-written',
+  'has-failed',
+  'was-led-here',
+  'too-many-hops',
+  'session-state',
+  'may-have-written-before-forwarding',
+]
+
+/** For each destination, the bonds that keep a transaction from going there. */
+const BONDS_AGAINST = {
+  anywhere: ALWAYS,
+  home: [...ALWAYS, 'regional-use', 'owned-rows-only'],
+  owner: [...ALWAYS, 'regional-use', 'needs-home'],
+  /** The next owner at which a missing row is searched. */
+  'next-owner': [...ALWAYS, 'regional-use'],
+  /** An owner that queries with the statement's conditions (probes) have found. */
+  'probed-owner': [...ALWAYS, 'regional-use', 'may-have-written', 'has-targets', 'writes-global-rows'],
+  /** Another owner that has a copy of all tenants. */
+  'complete-copy': [...ALWAYS, 'regional-use', 'has-targets-or-unknown-code', 'needs-home', 'owned-rows-only'],
+} satisfies Record<string, readonly Bond[]>
+
+type Destination = keyof typeof BONDS_AGAINST
+
+/** Returns the first reason why the transaction cannot go to a destination, or undefined if it can. */
+export const whyPinned = (at: Situation, destination: Destination): Bond | undefined =>
+  BONDS_AGAINST[destination].find((bond) => BONDS[bond](at))
+
+export const mayGo = (at: Situation, destination: Destination): boolean => whyPinned(at, destination) === undefined
+
+/**
+ * Whether a transaction whose first write is global should write its global rows in its present database, as a mixed
+ * transaction, and not be replayed at the home. That replay would fail for
+ * `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no copy of tenant 57.
+ *
+ * @param analyses those of all statements that the replay would run
+ * @param rewinds one of them is ROLLBACK TO
+ * @internal
+ */
+export function staysForGlobalWrite(
+  analyses: readonly StatementAnalysis[],
+  { rewinds, homeLacksRows }: Readonly<Record<'rewinds' | 'homeLacksRows', boolean>>,
+): boolean {
+  if (analyses.some(needsHome)) return false
+  // The database does not know of a lock that was undone, or is pipelined behind the global write.
+  if (analyses.some(({ locks }) => locks.has('tenant'))) return true
+  // It has also forgotten a write that ROLLBACK TO has undone, but a replay would repeat it.
+  if (rewinds && analyses.some(({ writes }) => writes.has('tenant'))) return true
+  return homeLacksRows && analyses.some(({ reach }) => reach !== 'none')
+}

@@ -1,0 +1,100 @@
+// The one rule for where a statement runs. The proxy calls `route` for real statements, and the forecasts of `inspect` and of
+// dry runs call it for imagined placements of tenants.
+//
+// Each tenant has one owner database. Other databases may have a replicated copy, which can give wrong results: `DELETE` there
+// misses a row that has not arrived yet, and `SELECT ... FOR UPDATE` keeps no writer out. The home is the database that owns
+// the global tables. A statement's `reach` is `none` if it uses no tenant table, and `open` if it may reach any tenant.
+
+import type { StatementAnalysis } from '../statements/analysis.ts'
+import { partsOf } from '../statements/parts.ts'
+import { mayNeedHome, routeByOwner } from './by-owner.ts'
+import { areChecksOn } from './facts.ts'
+import type { Facts } from './facts.ts'
+import { run, wait } from './outcomes.ts'
+import type { Route } from './outcomes.ts'
+import { routePart } from './part.ts'
+import { routeLockStatement, routeUses } from './per-database.ts'
+
+/**
+ * Decides whether a statement runs in its present database, goes to another, waits, or is refused. If that depends on a fact
+ * that costs a query, it asks for the fact, and the caller calls again with the answer. The function is pure.
+ *
+ * @internal
+ */
+export function route(analysis: StatementAnalysis, facts: Facts): Route {
+  const ofLock = routeLockStatement(facts)
+  if (ofLock !== undefined) return ofLock
+  const ofRows = routeRows(analysis, facts)
+  return ofRows.kind === 'run' ? routeUses(analysis, facts, ofRows) : ofRows
+}
+
+/** Routes a statement by the rows that it can reach. */
+function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
+  const { database, statement, transaction, answers } = facts
+  if (statement.isRejected) return run('transaction-has-failed')
+  if (database.ownsAll) return run('owns-all-tenants')
+  if (usesOnlyNamedTenant(analysis, facts)) return run('named-tenant')
+
+  const maySettingsConfine = analysis.bySettings !== undefined && database.hasChecks && !transaction.hasFailed
+  const narrowed = maySettingsConfine ? answers.underSettings() : analysis
+  if (!canTrustCatalog(analysis, narrowed, facts))
+    return statement.onlyEnds() ? run('ends-transaction') : wait('catalog')
+  if (narrowed === undefined) return { kind: 'ask', reason: 'setting-values' }
+
+  const outcome = routeParts(analysis, narrowed, facts)
+  const isReadLater = narrowed !== analysis && areChecksOn(facts) && statement.isReadLater
+  return isReadLater && !runsForAnyTenant(analysis, facts) ? { ...outcome, reliesOnSettings: narrowed } : outcome
+}
+
+/** A statement that writes one tenant and reads all has two parts, and runs only where both can. */
+function routeParts(analysis: StatementAnalysis, narrowed: StatementAnalysis, facts: Facts): Route {
+  let outcome: Route | undefined
+  for (const part of partsOf(narrowed)) {
+    const ofPart = part !== analysis && usesOnlyNamedTenant(part, facts) ? run('named-tenant') : routePart(part, facts)
+    if (ofPart.kind !== 'run') return ofPart
+    outcome = outcome === undefined ? ofPart : { ...outcome, ...ofPart }
+  }
+  return outcome ?? run('no-tenant-rows')
+}
+
+/** Whether a statement uses only the tenant that its session has named, in a database that can serve that. */
+function usesOnlyNamedTenant(analysis: StatementAnalysis, facts: Facts): boolean {
+  if (!facts.session.hasTenant || mayNeedHome(analysis, facts)) return false
+  if (facts.transaction.isAway && !mayReadAtHome(analysis, facts)) return false
+  return facts.answers.namesOnlySessionTenant(analysis)
+}
+
+/**
+ * Whether a transaction that has gone to the home for a global write may read its tenant from the home's copy. It has waited
+ * until the home had that tenant's rows, and `meridian.check_visit` checks its reads at the commit.
+ */
+function mayReadAtHome(analysis: StatementAnalysis, { transaction, database }: Facts): boolean {
+  const { reach, writes, locks, ownerOnly, unproven } = analysis
+  if (!(transaction.wasRerouted || transaction.wasSentHome) || database.isHome() !== true) return false
+  if (!transaction.isReplaying && !transaction.hasWrittenGlobal) return false
+  if (writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return false
+  if (locks.has('tenant') && !transaction.isReplaying && transaction.hasWrittenOnlyGlobal) return false
+  // The check at the commit would come too late for a read that has found none of a restricted tenant's rows.
+  return reach === 'none' || database.state === 'complete' || database.state === 'coming' || database.hasNamedTenant()
+}
+
+/**
+ * Whether the database has been polled, and an outdated catalog cannot have made the analysis dangerously wrong.
+ *
+ * @param narrowed the analysis under the session's settings, if those are known
+ */
+function canTrustCatalog(analysis: StatementAnalysis, narrowed: StatementAnalysis | undefined, facts: Facts): boolean {
+  const { database, statement, transaction } = facts
+  if (database.state === undefined) return false
+  if (database.isCatalogFresh || !database.isReading || !areChecksOn(facts)) return true
+  if (!statement.isAtomic && analysis.reach === 'none') return true
+  // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks, unless the
+  // session's database shows that it is a temporary table.
+  return database.isCurrent() && (!analysis.hasUnknownName || transaction.hasFailed || narrowed?.reach !== 'open')
+}
+
+/** Whether this database can serve a statement whichever tenant its settings name. */
+const runsForAnyTenant = (analysis: StatementAnalysis, facts: Facts): boolean =>
+  facts.session.areSettingsKnown &&
+  !analysis.writes.has('tenant') &&
+  routeByOwner({ analysis, facts, owner: 'unknown' }).kind === 'run'

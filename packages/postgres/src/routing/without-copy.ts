@@ -1,0 +1,67 @@
+// Routes a statement that needs rows of other owners, in a database whose replicated copy cannot serve it. For example, after a
+// tenant is restricted to eu-west, us-east lacks its rows, and cannot answer `SELECT count(*) FROM accounts`. If another owner
+// keeps a copy of every tenant, the transaction is forwarded there. A copy that only lags is awaited. The rest is refused.
+
+import { needsLatest } from './demands.ts'
+import { asksOwnership } from './facts.ts'
+import type { Situation } from './facts.ts'
+import { refuse, wait } from './outcomes.ts'
+import type { Route } from './outcomes.ts'
+import { mayGo, regionalUseOf, whyPinned } from './pinning.ts'
+import { ALLOW_OLDER_ROWS, NAME_TENANT, refusal } from './reasons.ts'
+import type { Refusal } from './reasons.ts'
+
+/** Returns why a statement needs more than its database owns, as a phrase that continues "it". */
+export function causeOf({ analysis, owner }: Situation): string {
+  if (owner === 'missing') return 'names a row that this database lacks'
+  if (owner === 'unknown' || analysis.reach === 'none') return analysis.why ?? 'does not name tenants of one owner'
+  return 'names a tenant of another region, in a transaction that cannot go there'
+}
+
+/** A statement whose tenant is known is confined already. Its transaction keeps it from the owner. */
+const remedyOf = ({ owner }: Situation): string => (owner === 'elsewhere' ? 'Use two transactions' : NAME_TENANT)
+
+/** @param copy the state of this database's copy. If it is `current`, the transaction's snapshot is older than that */
+export function routeWithoutCopy(at: Situation, copy: 'current' | 'late' | 'absent'): Route {
+  const { database, statement } = at.facts
+  if (copy === 'current') return refuse(refusalOfSnapshot(at))
+  if (copy === 'absent') {
+    const obstacle = whyNotForwarded(at)
+    if (obstacle === undefined)
+      return at.completeCopy === 'current' || !statement.isOverdue()
+        ? { kind: 'go', to: 'complete-copy', reason: 'needs-complete-copy' }
+        : refuse(refusal('complete-copy-is-late', { cause: causeOf(at), remedy: remedyOf(at) }))
+    // The next poll may show that a copy is coming after all.
+    if (database.hasPolled) return refuse(obstacle)
+  }
+  if (!statement.isOverdue()) return wait('copy')
+  const remedy = needsLatest(at) ? `${remedyOf(at)}.` : `${remedyOf(at)}. ${ALLOW_OLDER_ROWS}`
+  return refuse(refusal('copy-is-late', { cause: causeOf(at), remedy }))
+}
+
+function refusalOfSnapshot(at: Situation): Refusal {
+  const { session, transaction, database } = at.facts
+  const [cause, remedy] = [causeOf(at), `${remedyOf(at)}, or use READ COMMITTED.`]
+  if (transaction.isAway) return refusal('old-snapshot', { cause, remedy })
+  // Writers wait only for the copy in the proxy's own region, so only there can a retry succeed.
+  return session.hasTenant && !database.isReading
+    ? refusal('old-snapshot', { cause, remedy: `${remedy} ${ALLOW_OLDER_ROWS}` })
+    : refusal('snapshot-before-copy', { cause })
+}
+
+/** Returns why a statement cannot be forwarded to another owner's complete copy, or undefined if it can. */
+function whyNotForwarded(at: Situation): Refusal | undefined {
+  const bond = whyPinned(at, 'complete-copy')
+  if (bond === undefined && at.completeCopy !== undefined && !asksOwnership(at)) return undefined
+  const mustStay = !mayGo(at, 'anywhere')
+  const database =
+    mustStay && at.facts.transaction.isAway
+      ? 'the database that owns what this transaction writes or locks'
+      : 'this database'
+  const values = { database, cause: causeOf(at), remedy: remedyOf(at) }
+  if (asksOwnership(at)) return refusal('owns-not-forwarded', values)
+  if (at.completeCopy === undefined) return refusal('no-complete-copy', values)
+  if (mustStay) return refusal('read-after-write', values)
+  if (bond === 'regional-use') return refusal('read-tied-to-region', { ...values, use: regionalUseOf(at) ?? '' })
+  return refusal('write-needs-all-tenants', values)
+}
