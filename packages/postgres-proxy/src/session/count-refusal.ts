@@ -1,4 +1,6 @@
 import { shownText } from '@meridian/postgres/forecast'
+import { REFUSALS } from '@meridian/postgres/routing'
+import { replayPrefixOf } from '@meridian/postgres/statements'
 import { cutText } from '@meridian/topology'
 import type { Statement } from '../sql/statements.ts'
 import { SQLSTATE } from '../wire/sql-error.ts'
@@ -8,24 +10,32 @@ import type { SessionContext } from './context.ts'
 /** The codes of Meridian's errors that no retry resolves. */
 const PERMANENT: ReadonlySet<string> = new Set([SQLSTATE.notSupported, SQLSTATE.limitExceeded, SQLSTATE.inTransaction])
 const PREFIX = 'meridian: '
-/** Matches where the fence's messages name tenants. These are values of rows, which may have to stay in their region. */
-const TENANTS = /(?<=cannot pass from ).*(?=, because)|(?<= for tenant ).*(?=, which)/s
-const ADDED_BY_REPLAY = /^(?:set local meridian\.(?:relocated|visitor|replayed) = \?; )+/
 const CAUSE_CHARS_MAX = 300
+
+/** Returns the message of an error without the names of tenants. Those are values of rows, which may have to stay in their region. */
+function causeOf({ code, message, reason }: SqlError): string {
+  const texts: Readonly<Partial<Record<string, { code: string; withoutTenants?: string }>>> = REFUSALS
+  const text = texts[reason ?? '']
+  // The errors of a database with an older schema have no name, and may name tenants.
+  if (text === undefined && code === SQLSTATE.notSupported)
+    return 'a database refuses it, with an error that only the application gets'
+  return text?.withoutTenants ?? message.slice(PREFIX.length)
+}
 
 /** Counts an error for `meridian status`, if it is a permanent refusal by the proxy or the fence. */
 export function countRefusal(
   { destinations: { catalog }, server }: SessionContext,
-  { code, message }: SqlError,
+  error: SqlError,
   statement: Statement | undefined,
 ): void {
+  const { code, message } = error
   if (!PERMANENT.has(code) || !message.startsWith(PREFIX)) return
   // A statement that exceeds a limit has been replaced before it was read.
   const analyzed = statement && code !== SQLSTATE.limitExceeded ? catalog.analyze(statement, server) : undefined
-  const cause = message.slice(PREFIX.length).replace(TENANTS, message.includes('cannot pass from') ? '? to ?' : '?')
+  const { shape = '' } = analyzed?.analysis ?? {}
   catalog.seen.refused.note({
-    text: shownText(analyzed?.analysis.shape ?? '').replace(ADDED_BY_REPLAY, ''),
+    text: shownText(shape.slice(replayPrefixOf(shape).length)),
     sqlstate: code,
-    cause: cutText(cause, CAUSE_CHARS_MAX),
+    cause: cutText(causeOf(error), CAUSE_CHARS_MAX),
   })
 }

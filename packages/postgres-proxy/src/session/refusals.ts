@@ -1,10 +1,9 @@
+import { replayPrefixOf } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, errorResponse, Fields, HEADER_BYTES, int16, message } from '../wire/messages.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 
-/** Matches the SET LOCAL that a replay puts before a Query. The replay expects its response, so it must still run. */
-const OWN_SETTING = /^(?:set local meridian\.(?:relocated|visitor|replayed) = '\w+'; )+/
 const MARK = /meridian_refuses_(\d+)/
 /** The database's error about a mark is far shorter, bytes. */
 const ERROR_BYTES_MAX = 1024
@@ -75,9 +74,10 @@ export class Refusals {
     const parse = type === CLIENT.parse ? reader.peek(size) : undefined
     if (parse !== undefined) return message(type, new Fields(parse).string(), mark, int16(0))
     if (type !== CLIENT.query) return message(type, '', mark, int16(0), int16(0), int16(0))
-    const setting = OWN_SETTING.exec(reader.peek(size)?.toString('latin1', HEADER_BYTES) ?? '')?.[0]
-    if (begins) return message(type, `${setting ?? ''}begin; select ${mark}`)
-    return message(type, setting === undefined ? mark : `${setting}select ${mark}`)
+    // A replay expects the responses to the settings that it has put before the Query, so those must still run.
+    const setting = replayPrefixOf(reader.peek(size)?.toString('latin1', HEADER_BYTES) ?? '')
+    if (begins) return message(type, `${setting}begin; select ${mark}`)
+    return message(type, setting === '' ? mark : `${setting}select ${mark}`)
   }
 
   /** Returns the proxy's error in place of the database's current error, or undefined if that is not about a stand-in. */

@@ -12,6 +12,7 @@ import type { Pin } from './pins.ts'
 import { shadowedSql } from './place.ts'
 import { probePlanOf } from './probe-plan.ts'
 import type { ProbePlan } from './probe-plan.ts'
+import { replayPrefixOf } from './replay-prefix.ts'
 import { insertsGlobalRow, isRepeatable } from './results.ts'
 import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
@@ -281,8 +282,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   const { unproven, needsLatest = false } = facts
   const { lockedUnknownTable: locked } = found
   // A proxy puts these settings before a text that it replays in another database. They change no result.
-  const added = shape.match(/set local meridian\.(?:relocated|visitor|replayed) = [^;]+; /gy)
-  const isSingle = statements.length === 1 + (added?.length ?? 0)
+  const isSingle = statements.length === replayPrefixOf(shape).split(';').length
   // Any other command of the text or of its functions could drop the temporary relation, or change the search path.
   const onlyChange = statements.length === 1 && effects.schemaChanges === 1 ? statements[0]?.stmt : undefined
   return {

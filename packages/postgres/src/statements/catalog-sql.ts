@@ -95,6 +95,8 @@ export interface StoredCatalog {
   readonly routines: readonly StoredRoutine[]
   /** The built-in functions that are not immutable, and implement neither an operator nor the input or output of a type. */
   readonly mutableFunctions: readonly string[]
+  /** The built-in functions that return nothing, such as `pg_advisory_lock`. */
+  readonly voidFunctions: readonly string[]
   /** Relations and functions of PostgreSQL and Meridian. */
   readonly builtIn: readonly { readonly schema: string; readonly names: readonly string[] }[]
   /** Operators, casts and domain checks. Any expression may run one, unless it has a `spelling` that the text lacks. */
@@ -191,6 +193,10 @@ const PARAMETERS = `
     case when id in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype) then 'bigint' when id = 'uuid'::regtype then 'uuid'
       when id in ('text'::regtype, 'varchar'::regtype) then 'text' end as type
   from unnest(coalesce(proallargtypes, proargtypes::oid[])) with ordinality u (id, place) where lanname in ('sql', 'plpgsql') order by place`
+const VOID_FUNCTIONS = `
+  select proname from pg_proc where oid < ${FIRST_OID} and pronamespace = 'pg_catalog'::regnamespace
+  group by proname having bool_and(prorettype = 'void'::regtype)`
+
 const MUTABLE_FUNCTIONS = `
   select distinct proname from pg_proc where oid < ${FIRST_OID} and pronamespace = 'pg_catalog'::regnamespace and provolatile <> 'i'
     and not (proargtypes::oid[] || prorettype) && '{internal,cstring,trigger}'::regtype[]::oid[]
@@ -238,7 +244,8 @@ const EVERYWHERE = `
 const catalogSql = (listed: string): string =>
   `with own_equality as materialized (${OWN_EQUALITIES})
    select json_build_object('listed', ${listed}, 'relations', ${list(RELATIONS)}, 'routines', ${list(ROUTINES)},
-     'builtIn', ${list(BUILT_IN)}, 'mutableFunctions', array(${MUTABLE_FUNCTIONS}), 'everywhere', ${list(EVERYWHERE)})::text`
+     'builtIn', ${list(BUILT_IN)}, 'mutableFunctions', array(${MUTABLE_FUNCTIONS}),
+     'voidFunctions', array(${VOID_FUNCTIONS}), 'everywhere', ${list(EVERYWHERE)})::text`
 
 /** Returns one JSON text, for `parseCatalog`. Any role may run it in a database where Meridian is installed. */
 export const CATALOG_SQL = catalogSql(

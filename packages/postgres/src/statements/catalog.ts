@@ -52,6 +52,7 @@ export interface Catalog {
   readonly builtIn: ReadonlyMap<string, ReadonlySet<string>>
   /** The built-in functions that may run on a copy only if the allow-list has them. */
   readonly mutableFunctions: ReadonlySet<string>
+  readonly voidFunctions: ReadonlySet<string>
   /** The names of the application's operators, casts and domains, including those that run no code of its own. */
   readonly ownOperators: ReadonlySet<string>
   readonly everywhere: StoredCatalog['everywhere']
@@ -168,6 +169,7 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
     routines: Map.groupBy(stored.routines, ({ name }) => name),
     builtIn: new Map(stored.builtIn.map(({ schema, names }) => [schema, new Set(names)])),
     mutableFunctions: new Set(stored.mutableFunctions),
+    voidFunctions: new Set(stored.voidFunctions),
     ownOperators: new Set(stored.everywhere.flatMap(({ mention }) => mention ?? [])),
     everywhere: stored.everywhere.filter(({ source }) => source !== ''),
   }

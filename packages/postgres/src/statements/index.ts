@@ -37,3 +37,5 @@ export type { LockStatement } from './lock-statement.ts'
 export { sqlTokens } from './tokens.ts'
 /** @internal */
 export type { SqlToken } from './tokens.ts'
+/** @internal */
+export { replayPrefixOf } from './replay-prefix.ts'

@@ -43,6 +43,7 @@ const analyzer = new Analyzer(
       })),
       builtIn: [{ schema: 'pg_catalog', names: BUILT_IN }],
       mutableFunctions: ['now', 'lo_get', ...LOCKS],
+      voidFunctions: ['pg_advisory_xact_lock'],
       everywhere: [],
     }),
   ),

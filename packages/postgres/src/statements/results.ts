@@ -10,8 +10,6 @@ import { namesOf } from './scope.ts'
 const REPEATABLE_STATEMENTS = /^(?:Select|Insert|Update|Delete|Merge|Transaction|VariableSet)Stmt$/
 /** RETURNING can show generated values, and `over` is the window of a window function. */
 const VARYING_NODES: ReadonlySet<string> = new Set(['returningClause', 'SQLValueFunction', 'RangeTableSample', 'over'])
-/** These functions are volatile, but they only wait, and return nothing. */
-const WAITING_FUNCTIONS = /^pg_(?:advisory_(?:xact_)?lock(?:_shared)?|sleep(?:_for|_until)?)$/
 
 /** Whether a text is one INSERT ... VALUES into a global table that cannot skip its rows, and has no other effect. */
 export function insertsGlobalRow([first, second]: readonly RawStmt[], effects: Effects): boolean {
@@ -36,12 +34,11 @@ export function isRepeatable(statements: readonly RawStmt[], catalog: Catalog): 
   return true
 }
 
-function mayVary(node: Node, { tables, routines, mutableFunctions }: Catalog): boolean {
+function mayVary(node: Node, { tables, routines, mutableFunctions, voidFunctions }: Catalog): boolean {
   if ('FuncCall' in node) {
     const name = namesOf(node.FuncCall.funcname).at(-1) ?? ''
-    if (WAITING_FUNCTIONS.test(name) && !routines.has(name)) return false
     // The result of `array_agg` and the like depends on the order of the rows.
-    return mutableFunctions.has(name) || routines.has(name) || name.includes('agg')
+    return (mutableFunctions.has(name) && !voidFunctions.has(name)) || routines.has(name) || name.includes('agg')
   }
   if ('RangeVar' in node)
     return tables.get(node.RangeVar.relname ?? '')?.every(({ kind }) => kind === 'tenant' || kind === 'global') !== true

@@ -86,6 +86,7 @@ export const STORED_REFUSALS = {
     code: '0A000',
     when: 'An `UPDATE` gives a row to a tenant that has another owner. A NULL tenant belongs to the home.',
     message: 'meridian: a row of {table} cannot pass from {from} to {to}, because they have different owners',
+    withoutTenants: 'a row cannot pass to a tenant that has another owner',
     hint: '{remedy} Or insert a new row and delete the old one, in two transactions.',
     remedy: 'Move both tenants to one region. Or insert a new row and delete the old one, in two transactions.',
   },
@@ -114,6 +115,7 @@ export const STORED_REFUSALS = {
     code: '0A000',
     when: 'A global row is deleted, and its cascade in a tenant outside the home would write global rows, or a tenant of another region.',
     message: 'meridian: the cascade of this delete {action}',
+    withoutTenants: 'the cascade of this delete writes global rows outside the home, or a tenant of another region',
     hint: 'Move the tenant to the home, or change the trigger or foreign key that writes them.',
   },
 

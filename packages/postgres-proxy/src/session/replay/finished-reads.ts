@@ -3,27 +3,9 @@
 // each statement has its own snapshot, so a read whose result the client already has can be left out of the replay.
 
 import { portalName } from '../../wire/bind.ts'
-import { CLIENT, Fields, HEADER_BYTES, SERVER } from '../../wire/messages.ts'
-import { Exchange } from '../exchange.ts'
+import { CLIENT, Fields, SERVER } from '../../wire/messages.ts'
 import type { Recording } from './recording.ts'
-
-/** Returns the responses to each message that has been answered in full. A Flush has none. */
-function responsesByMessage({ sent, received }: Recording): Map<number, Buffer[]> {
-  const exchange = new Exchange()
-  const answerable = [...sent.keys()].filter((at) => sent[at]?.[0] !== CLIENT.flush)
-  for (const whole of sent) exchange.sent(whole.readUInt8())
-  const byMessage = new Map<number, Buffer[]>()
-  let responses: Buffer[] = []
-  for (const whole of received) {
-    const { unanswered } = exchange
-    exchange.received(whole.readUInt8(), whole[0] === SERVER.ready ? whole.toString('latin1', HEADER_BYTES) : '')
-    responses.push(whole)
-    if (exchange.unanswered === unanswered) continue
-    byMessage.set(answerable.at(-unanswered) ?? -1, responses)
-    responses = []
-  }
-  return exchange.isLost ? new Map() : byMessage
-}
+import { responsesIn } from './responses.ts'
 
 /** Returns the positions of a Query, or of a Bind with the Describe and the Execute of its portal, if those follow at once. */
 function messagesOfRead(sent: readonly Buffer[], start: number): number[] {
@@ -46,7 +28,8 @@ function messagesOfRead(sent: readonly Buffer[], start: number): number[] {
 export function withoutFinishedReads(recording: Recording, reads: readonly number[]): Recording {
   if (reads.length === 0) return recording
   const { sent, received } = recording
-  const byMessage = responsesByMessage(recording)
+  const { byMessage, isLost } = responsesIn(recording)
+  if (isLost) return recording
   const responsesTo = (positions: readonly number[]): Buffer[] => positions.flatMap((at) => byMessage.get(at) ?? [])
   const finished = reads
     .map((start) => messagesOfRead(sent, start))

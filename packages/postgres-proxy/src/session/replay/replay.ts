@@ -5,22 +5,13 @@
 
 import { OWN_STATEMENT, statement } from '../../server-connection.ts'
 import type { MessageReader } from '../../wire/message-reader.ts'
-import {
-  CLIENT,
-  errorOf,
-  Fields,
-  HEADER_BYTES,
-  IN_TRANSACTION,
-  message,
-  messagesOf,
-  ready,
-  SERVER,
-} from '../../wire/messages.ts'
+import { CLIENT, errorOf, Fields, IN_TRANSACTION, message, messagesOf, ready, SERVER } from '../../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../../wire/sql-error.ts'
 import { HARMLESS } from '../aborted-transaction.ts'
-import { endsBatch, Exchange } from '../exchange.ts'
+import { endsBatch } from '../exchange.ts'
 import { preparedBy, RECORDING_BYTES_MAX } from './recording.ts'
 import type { Recording } from './recording.ts'
+import { isSilent, responsesIn } from './responses.ts'
 
 const MODE = String.raw`isolation\s+level\s+(?:serializable|repeatable\s+read|read\s+(?:un)?committed)|read\s+(?:only|write)|(?:not\s+)?deferrable`
 /** Matches only the forms of BEGIN that no database refuses, so that the proxy can answer them itself. */
@@ -125,28 +116,11 @@ function reportsRows(whole: Buffer): boolean {
 
 const isRow = (type: number | undefined): boolean => type === SERVER.dataRow || type === SERVER.copyData
 
-/** Whether a message of the client gets no response of its own. */
-const isSilent = (type: number | undefined): boolean =>
-  type === CLIENT.flush || type === CLIENT.copyData || type === CLIENT.copyDone || type === CLIENT.copyFail
-
 /**
  * Without ORDER BY, equal databases give the same rows in different orders. So rows count together with the response that
  * ends them.
  */
 const withRows = (rows: string[], essence: string): string => rows.splice(0).toSorted().join('') + essence
-
-/** Counts the messages to which the client has the complete response, and the responses that belong to those messages. */
-function answeredPart({ sent, received }: Recording): { messages: number; answers: number } {
-  const part = { messages: 0, answers: 0 }
-  const exchange = new Exchange()
-  for (const [type] of sent) exchange.sent(type ?? 0)
-  const all = sent.filter(([type]) => !isSilent(type)).length
-  for (const [at, whole] of received.entries()) {
-    exchange.received(whole.readUInt8(), whole[0] === SERVER.ready ? whole.toString('latin1', HEADER_BYTES) : '')
-    if (all - exchange.unanswered > part.messages) [part.messages, part.answers] = [all - exchange.unanswered, at + 1]
-  }
-  return part
-}
 
 /**
  * The progress of one replay. The client has acted on the responses that it got, so the new ones must be equal. If any of
@@ -202,8 +176,9 @@ export class Replay {
     while (addedAt(recording.sent, added) !== undefined) added += SETTING_MESSAGES
     // The client has seen nothing that depends on rows, so no message has to wait for a comparison.
     if (last < added) return new Replay(recording, 0)
-    const { messages, answers } = answeredPart(recording)
-    return last < answers ? new Replay(recording, messages) : undefined
+    const { byMessage, answeredCount } = responsesIn(recording)
+    const completeCount = byMessage.values().reduce((sum, { length }) => sum + length, 0)
+    return last < completeCount && answeredCount > 0 ? new Replay(recording, answeredCount) : undefined
   }
 
   /** The next message is one of the recording. */
