@@ -72,8 +72,8 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const portal = client.reader.type === CLIENT.bind ? currentPortal(session) : undefined
   const guardedQuery = checksRows ? prepareForOtherTenants(router, subject, facts, outcome) : undefined
   const admission = carryOut(router, pending, subject, facts, outcome)
-  const isOnLockConnection = outcome.kind === 'go' && outcome.to === 'lock-connection'
-  const seen = isOnLockConnection ? catalog.analyze(HARMLESS, server) : analyzed
+  const isNotRunHere = outcome.reason === 'advisory-lock' || outcome.reason === 'transaction-has-failed'
+  const seen = facts.statement.lock !== undefined && isNotRunHere ? catalog.analyze(HARMLESS, server) : analyzed
   return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery }
 }
 

@@ -43,10 +43,16 @@ export function go(
     }
     case 'owner':
     case 'session-database': {
-      const delay = target.to === 'owner' ? awaitReadyOwner(router, pending, subject, facts, target.key) : undefined
+      const key = target.to === 'owner' ? target.key : tenancy.current
+      const delay = target.to === 'owner' ? awaitReadyOwner(router, pending, subject, facts, key) : undefined
       if (delay !== undefined) return delay
-      if (facts.database.state === 'absent') transaction.noteForwarded()
-      return routeTo(destinations.routedKey(target.to === 'owner' ? target.key : tenancy.current))
+      if (facts.database.state !== 'absent') return routeTo(destinations.routedKey(key))
+      // A snapshot that is taken on the complete copy may have to serve a later read of all tenants too.
+      const keepsSnapshot = facts.session.keepsSnapshot && facts.transaction.isOpen
+      const copy = keepsSnapshot ? completeCopyFor(session, pending.sinceMs) : undefined
+      if (isCatchingUp(session, copy, key)) return awaitCommits(session, copy.address, pending.sinceMs)
+      transaction.noteForwarded()
+      return routeTo(destinations.routedKey(key))
     }
   }
 }
@@ -56,16 +62,12 @@ function awaitReadyOwner(
   { session, settings, ownerRead }: RouterView,
   { sinceMs }: PendingStatement,
   { analyzed }: Subject,
-  { database, transaction }: Facts,
+  { database }: Facts,
   key: Key | undefined,
 ): Admission | undefined {
   const outage = awaitOwner(session, key, sinceMs)
-  if (outage !== undefined || database.isCurrent()) return outage
-  if (database.state !== 'absent')
-    return settings.allowsOld ? undefined : ownerRead.leaveLateCopy(session, analyzed.analysis, key, sinceMs)
-  // A snapshot that is taken on the complete copy may have to serve a later read of all tenants too.
-  const copy = settings.keepsSnapshot && transaction.isOpen ? completeCopyFor(session, sinceMs) : undefined
-  return isCatchingUp(session, copy, key) ? awaitCommits(session, copy.address, sinceMs) : undefined
+  if (outage !== undefined || database.isCurrent() || database.state === 'absent' || settings.allowsOld) return outage
+  return ownerRead.leaveLateCopy(session, analyzed.analysis, key, sinceMs)
 }
 
 /** A global write goes to the home only when the home has this database's commits, to which its rows may refer. */

@@ -90,7 +90,8 @@ export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, er
   const isCircle = visited.includes(key) && visited.at(-1) !== key && session.upstream.isOwnedElsewhere(key)
   visited.push(key)
   const obstacle = isCircle ? permanentRefusal(false) : relocate(session, key, isGlobal ? 'global' : 'rows', error)
-  if (obstacle === undefined || !session.upstream.isOwnedElsewhere(key)) return
+  if (obstacle === undefined) return session.events.onRoute(isGlobal ? 'writes-global-rows' : 'writes-tenant')
+  if (!session.upstream.isOwnedElsewhere(key)) return
   countRefusal(session, obstacle, session.refusals.suspect)
   session.toClient.add(replaced(session.toClient.take(), error, obstacle))
 }
