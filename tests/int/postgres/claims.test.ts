@@ -212,14 +212,13 @@ it.each([
   await claimed([1, 2, 57])
 })
 
-it('commits overlapping SERIALIZABLE transactions with different values, and leaves no scratch rows', async () => {
+it('commits concurrent SERIALIZABLE transactions with different values, and leaves no scratch rows', async () => {
   const proxy = await startProxy('eu')
   const apps = await Promise.all([1, 2, 3].map(() => proxy.connect('shop/57')))
   for (const [at, app] of apps.entries())
     await app.query(`begin isolation level serializable; ${take(57, `bulk ${at}`)};
       savepoint undone; ${take(57, `undone ${at}`)}; rollback to undone; set constraints all immediate`)
-  // Each claim reads the index page that the later transactions write, so PostgreSQL would fail the second if the third committed first.
-  for (const app of apps) await app.query('commit')
+  await Promise.all(apps.map((app) => app.query('commit')))
   expect(await regions.us.sql(`select from meridian.claim where index_name = 'one_slug' and tenant = 57`)).toHaveLength(
     4,
   )

@@ -7,7 +7,7 @@ import { quoteText } from '../db/quoting.ts'
 /** The functions that every role may execute, by the reason for it. */
 export const PUBLIC_FUNCTIONS = {
   /** The conditions of triggers, and what they call. They run with the privileges of the writer. */
-  ofWriters: `admit admit_change admit_global admit_integer admit_replica admit_row check_gates gauge has_changed holds_all
+  ofWriters: `admit admit_change admit_claim admit_global admit_integer admit_replica admit_row check_gates gauge has_changed holds_all
     lease_end leaves_out look_up note_row now_ms own_stream passes_over refuse refuse_for_now refuse_origin refuse_tenant skips
     stays_for_tenant transaction_obstacle will_change`,
   /** What proxies, applications and scripts of lost transactions call. They run with the privileges of the caller. */

@@ -9,32 +9,33 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   awaited awaits_cascade
   bound
   assign_claim can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
+  claim_branches claim_key claim_values compile_claims create_claim_trigger
   claims_for commit_mixed compile_child compile_children continues copies_in coverage
   decision_for declare_unread doubt durable
   echoes end_blocker end_stream exempt_names
-  follow follow_exemptions
+  follow follow_exemptions follow_value
   give_up_tenant global_parents guard_ddl guard_period
   has_mark_after has_vote hmac hmac_pads
-  id_sequences image_query image_sql index_keys insert_claim is_sound is_source is_upsert
+  id_sequences image_query image_sql index_keys index_shape insert_claim is_sound is_source is_upsert
   keep_barrier key_condition
-  leave_update_of look_for_changes
+  leave_update_of list_sources look_for_changes
   mark_cascade may_be_refused may_change_claim merge_claim missing_claim_triggers
-  name_mixed names_of net_changes next_mark next_of next_version note_duplicate_handling note_restart note_unclaimed
-  only_agent open_request outdated_copies
+  name_mixed names_of net_changes next_mark next_of next_version note_copy_writer note_duplicate_handling note_restart note_unclaimed
+  only_agent open_request outdated_claim_copies outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
   raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents retry_duplicate
   seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
   table_states take_packet take_pending_claims tell_ids timeline try_cascade
   unseen
-  with_successors write_as_application write_claim write_claim_briefly
+  with_successors write_as_application write_claim write_claim_briefly write_claim_copies
   xor`)
 
 export const PRIVATE_RELATIONS = namesIn(`
   agent applied_mixed
   boot burial
   check_tickets checked_delete
-  child_table claim claim_doubt claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at
+  child_table claim claim_doubt claim_key_place claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at copy_writer
   course
   drawn
   echo erased_tenant

@@ -4,10 +4,12 @@ import { NO_TENANT } from '../../db/keys.ts'
 import { quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { CLAIMS } from '../../db/tables-file.ts'
+import { UNCOMPILED_TABLES } from '../../stored/claims/compile-sql.ts'
 import { readClaimSettings, storeClaimSettingsSql } from '../../stored/claims/settings.ts'
 import type { ClaimSettings } from '../../stored/claims/settings.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { withShortLockWait } from '../../stored/table-locks.ts'
+import { isSame } from '../catalog.ts'
 import { fenceSteps } from './install.ts'
 
 // Switches claims on in a running database. A claim is a global row that reserves a unique value for one tenant in all regions.
@@ -31,12 +33,15 @@ export async function streamClaims(db: Database): Promise<void> {
 
 /** Makes the list of claimed indexes and their triggers fit the schema. It fails if a table stays locked for a moment. */
 export async function refreshClaimed(db: Database): Promise<void> {
-  const refresh = (): Promise<(QualifiedName & { statement: string })[]> =>
-    rows(db, 'select * from meridian.refresh_claimed()')
+  const refresh = async (): Promise<QualifiedName[]> => {
+    await db.query('select from meridian.refresh_claimed()')
+    return rows(db, UNCOMPILED_TABLES)
+  }
   for (const table of await withShortLockWait(db, [], refresh)) {
     const create = async (): Promise<void> => {
       // A migration or `uninstall` may have come first.
-      if ((await refresh()).some(({ statement }) => statement === table.statement)) await db.query(table.statement)
+      if ((await refresh()).some((each) => isSame(each, table)))
+        await db.query('select meridian.create_claim_trigger($1)', [quoteTable(table)])
     }
     await withShortLockWait(db, [table], create, 'share row exclusive')
   }

@@ -167,7 +167,9 @@ async function dropSchema(db: Database): Promise<Step> {
   }
   // These functions refer to a table, and the triggers of tables refer to other functions.
   const isFirst = (name: string): boolean =>
-    ['open_token', 'next_mark', 'await_news', 'apply_news', 'assign_claim', 'settle_claim'].includes(name)
+    ['open_token', 'next_mark', 'await_news', 'apply_news', 'assign_claim', 'follow_value', 'settle_claim'].includes(
+      name,
+    )
   const drops = [
     ...drop('function', isFirst),
     ...drop('table'),

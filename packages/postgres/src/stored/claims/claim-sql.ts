@@ -1,7 +1,7 @@
 import { homeTenant, keySql } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
-import { exactly } from '../fence/admit-sql.ts'
+import { exactly, tagSql } from '../fence/admit-sql.ts'
 import { IS_RUNNING } from '../fence/forced-sql.ts'
 import { IS_RELAYED, IS_TENTATIVE } from '../mixed/protocol.ts'
 import { CLAIM_DOUBT_SQL } from './doubts.ts'
@@ -19,6 +19,10 @@ import { claimWriteSql } from './write-sql.ts'
 
 /** SQL for the key of the hashes. It is stored as a claim without an index, so that it replicates and fails over with them. */
 export const HASH_KEY = `(select hash from meridian.claim where index_name = '')`
+
+/** SQL: the fence has admitted this transaction to the tenant `writer`, so this database owns it. It needs no query. */
+const isAdmitted = (type: KeyType): string =>
+  `(strpos(current_setting('meridian.gates', true), ${tagSql(type, 'writer')}) > 0) is true`
 
 /** The most claims that one transaction writes away from the home, so that its commit stays within the limits of size and time. */
 const PENDING_MAX = 2_000
@@ -43,6 +47,23 @@ begin
   if strpos(current_setting('meridian.unclaimed', true), entry) > 0 then return; end if;
   perform set_config('meridian.unclaimed', concat(current_setting('meridian.unclaimed', true), entry), true);
   insert into meridian.unclaimed_write select part where exists (select from meridian.claimed_index where part in (0, relation));
+end $$;
+
+-- Where the key of the hashes was last found: the page times 65536, plus the number of the row.
+create sequence if not exists meridian.claim_key_place;
+
+-- The key of the hashes, for a writer. Under SERIALIZABLE, a lookup in the index would lock a page into which other writers insert.
+create or replace function meridian.claim_key() returns uuid language plpgsql as $$
+declare
+  number bigint := coalesce(pg_sequence_last_value('meridian.claim_key_place'), 1);
+  place tid := concat('(', number >> 16, ',', number & 65535, ')');
+  key uuid;
+begin
+  select case index_name when '' then hash end into key from meridian.claim where ctid = place;
+  if key is not null then return key; end if;
+  select hash, ctid into key, place from meridian.claim where index_name = '';
+  if found then perform setval('meridian.claim_key_place', (p[0] * 65536 + p[1])::bigint) from (select place::text::point) given (p); end if;
+  return key;
 end $$;
 
 create or replace function meridian.claim_hash(key uuid, index_name text, value text) returns uuid language sql stable
@@ -97,10 +118,9 @@ begin
 end $$;
 ${claimWriteSql(type)}
 -- Gives the claim of one value to "holder", or deletes it unless "is_held". The transaction has written a row of "writer".
-create or replace function meridian.assign_claim(i meridian.claimed_index, value text, writer ${type}, is_held boolean, holder ${type})
+create or replace function meridian.assign_claim(i meridian.claimed_index, hashed uuid, writer ${type}, is_held boolean, holder ${type})
   returns void language plpgsql as $$
 declare
-  hashed uuid := meridian.claim_hash(${HASH_KEY}, i.name, value);
   is_tentative boolean := (${IS_TENTATIVE}) is true;
   -- This is read only once. If the home has just moved, the fence refuses the claim, or the agent refuses the commit.
   is_home boolean := not is_tentative and meridian.claims_for(null);
@@ -108,7 +128,7 @@ declare
 begin
   -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back. A closed shard
   -- does not count as another region's, because it may open again before the commit.
-  if not (meridian.owns(writer) or writer is null and is_tentative) then return; end if;
+  if not (${isAdmitted(type)} or meridian.owns(writer) or writer is null and is_tentative) then return; end if;
   can_claim := is_home or meridian.can_claim(writer);
   if can_claim and hashed is not null then
     if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;

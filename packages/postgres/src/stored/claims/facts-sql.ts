@@ -1,5 +1,6 @@
 import { MIGRATION_PAUSES } from '../sql/migration-sql.ts'
 import { HASH_KEY } from './claim-sql.ts'
+import { IS_CLAIM_TRIGGER } from './compile-sql.ts'
 
 /**
  * A query for the facts by which the agent decides whether claims need a repair. `claims/claim-keeper.ts` describes them.
@@ -19,5 +20,5 @@ select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select x
   meridian.claims_for(null) as "isHome", case home ->> 'state' when 'following' then home ->> 'source' end as home, ${HASH_KEY} is not null as "hasKey",
   ${written} as written,
   (select coalesce(json_object_agg(name, concat_ws(' ', since, t.xmin, pg_snapshot_xmin(pg_current_snapshot()) > since)), '{}')
-   from meridian.claimed_index join pg_trigger t on tgrelid = relation and tgfoid = 'meridian.claim_row'::regproc) as versions
+   from meridian.claimed_index join pg_trigger t on tgrelid = relation and ${IS_CLAIM_TRIGGER}) as versions
 from (select (select document from meridian.copy where start_key = '') as home) copy`

@@ -64,6 +64,7 @@ begin
     dropped as (delete from meridian.claimed_index where name not in (select name from wanted))
   insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
     on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
+  perform meridian.compile_claims();
   return query select * from meridian.missing_claim_triggers();
 end $$;
 `
@@ -74,9 +75,7 @@ end $$;
  * @param changed a query for the OIDs of the tables whose rows the migration may have changed
  */
 export const migrateClaimsSql = (changed: string): string => `do $$
-declare
-  missing text;
 begin
-  for missing in select statement from meridian.refresh_claimed() loop execute missing; end loop;
+  perform meridian.create_claim_trigger(format('%I.%I', schema, name)::regclass) from meridian.refresh_claimed();
   update meridian.claimed_index set since = default, is_filled = false where relation::oid in (${changed});
 end $$`

@@ -1,28 +1,35 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
 import { IS_TENTATIVE } from '../mixed/protocol.ts'
+import {
+  CLAIM_COMPILE_SQL,
+  CLAIM_TRIGGER,
+  COMPILED_MARK,
+  IS_CLAIM_TRIGGER,
+  ROW_OPTIONS,
+  VALUES_OPTIONS,
+} from './compile-sql.ts'
 import { indexNamed } from './index-sql.ts'
 import { SAME_TEXT } from './unique-index-sql.ts'
 
 // The trigger that finds the unique values which a row has taken or freed. `claim-sql.ts` explains their claims.
+//
+// AFTER triggers can report the changes of one value out of order. Example: an UPDATE frees the slug `summit`, and a trigger of
+// the application gives it to another row. The inner statement ends first, so the claim would be taken and then deleted. Reading
+// the index shows who has the value now. But under SERIALIZABLE that read locks an index page, and fails unrelated writers. So
+// the trigger reads the index only if the statement has both taken and freed the value, or if the index allows duplicates for a time.
 
-/** The name sorts before the triggers of foreign keys, so a duplicate is reported first, as by the index itself. */
-export const CLAIM_TRIGGER = 'Meridian_claim'
+/**
+ * A setting with the start time of the client's statement, and an entry for each value that the statement has taken (`t`) or
+ * freed (`f`). An entry has the first digits of the value's keyed hash, or `*` for any value.
+ */
+const CHANGED = 'meridian.changed_values'
+/** The setting is searched and copied for each value, so beyond this length its entries are replaced by `*`. */
+const CHANGED_LENGTH_MAX = 4_000
 
 /** The script is idempotent. */
 export const claimTriggerSql = (type: KeyType): string => `
--- The statement for each table with a claimed index that still lacks its trigger.
-create or replace function meridian.missing_claim_triggers() returns table (schema name, name name, statement text) language plpgsql ${SAME_TEXT} as $$
-#variable_conflict use_column
-begin
-  return query select nspname, relname, format('create or replace trigger "${CLAIM_TRIGGER}" after insert or update or delete on %s
-      for each row execute function meridian.claim_row()', c.oid::regclass)
-    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
-      and not exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.claim_row'::regproc) order by 1, 2;
-end $$;
-
--- Gives the claim of one value to the tenant that has the value now, or deletes it. It reads the table, because nested triggers
--- and deferrable constraints can report the changes of a value out of order. "image" is a row of "writer" with that value.
+-- Gives the claim of one value to the tenant that has the value now, or deletes it. "image" is a row of "writer" with that value.
 create or replace function meridian.settle_claim(i meridian.claimed_index, value text, writer ${type}, image anyelement) returns void language plpgsql as $$
 declare
   holder ${type};
@@ -32,36 +39,87 @@ begin
       where tenant::${type} is not distinct from $2 or tenant is null and $3 or meridian.claims_for(tenant::${type})
       order by tenant::${type} is distinct from $2 limit 1$sql$, i.holders_sql)
     into holder, is_held using image, writer, (${IS_TENTATIVE}) is true;
-  perform meridian.assign_claim(i, value, writer, is_held is true, holder);
+  perform meridian.assign_claim(i, meridian.claim_hash(meridian.claim_key(), i.name, value), writer, is_held is true, holder);
 end $$;
 
-create or replace function meridian.claim_row() returns trigger language plpgsql security definer ${SAME_TEXT}
-  set row_security = off set enable_seqscan = off as $$
+-- Changes the claim of a value that the row "image" has taken or freed. With "may_be_held", another row may still have a freed value.
+create or replace function meridian.follow_value(i meridian.claimed_index, value text, writer ${type}, image anyelement,
+  is_taken boolean, may_be_held boolean) returns void language plpgsql as $$
 declare
-  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  hashed uuid := meridian.claim_hash(meridian.claim_key(), i.name, value);
+  entry text collate "C" := concat(is_taken, left(hashed::text, 8), ';');
+  begun text collate "C" := encode(timestamptz_send(statement_timestamp()), 'hex') || ';';
+  changed text collate "C" := current_setting('${CHANGED}', true);
+begin
+  if starts_with(changed, begun) then
+    may_be_held := may_be_held or strpos(changed, concat(';', not is_taken, substr(entry, 2))) > 0 or strpos(changed, concat(not is_taken, '*')) > 0;
+    if octet_length(changed) > ${CHANGED_LENGTH_MAX} then
+      changed := concat(begun, case when strpos(changed, ';t') > 0 then 't*;' end, case when strpos(changed, ';f') > 0 then 'f*;' end);
+    end if;
+    changed := set_config('${CHANGED}', changed || case strpos(changed, concat(is_taken, '*')) when 0 then entry else '' end, true);
+  else
+    changed := set_config('${CHANGED}', begun || entry, true);
+  end if;
+  if may_be_held then
+    perform meridian.settle_claim(i, value, writer, image);
+  else
+    perform meridian.assign_claim(i, hashed, writer, is_taken, case when is_taken then writer end);
+  end if;
+end $$;
+
+-- Follows the values of one changed row in each claimed index of its table.
+create or replace function meridian.claim_values${VALUES_OPTIONS} $$
+#variable_conflict use_column
+declare
   i meridian.claimed_index;
   query text;
+  -- A deferrable or invalid index can hold a value twice.
+  allows_duplicates boolean;
   old_value text collate "C";
   new_value text collate "C";
   old_tenant ${type};
   new_tenant ${type};
 begin
-  -- A migration runs in every database, and each may have other rows. The agents repair the claims afterwards.
-  if ${IS_MIGRATING} then return null; end if;
-  for i in select c.* from meridian.claimed_index c, meridian.installation where relation = root and complete order by name loop
-    select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname) into query
-      from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
-      where relation = root and pg_get_indexdef(${indexNamed('i.name')}) = i.definition;
-    if not found or current_setting('meridian.rows', true) = 'unfenced' then
+  for i in select * from meridian.claimed_index where relation = root and (select complete from meridian.installation) order by name loop
+    if current_setting('meridian.rows', true) = 'unfenced' then
       perform meridian.note_unclaimed(root);
       continue;
+    ${COMPILED_MARK}
+    else
+      select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname), not (indimmediate and indisvalid)
+        into query, allows_duplicates
+        from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
+          left join pg_index on indexrelid = ${indexNamed('i.name')}
+        where relation = root and pg_get_indexdef(${indexNamed('i.name')}) = i.definition;
+      if not found then
+        perform meridian.note_unclaimed(root);
+        continue;
+      end if;
+      if operation <> 'INSERT' then execute query into old_value, old_tenant using old; end if;
+      if operation <> 'DELETE' then execute query into new_value, new_tenant using new; end if;
     end if;
-    if tg_op <> 'INSERT' then execute query into old_value, old_tenant using old; end if;
-    if tg_op <> 'DELETE' then execute query into new_value, new_tenant using new; end if;
     continue when (old_value, old_tenant) is not distinct from (new_value, new_tenant);
-    if old_value is not null then perform meridian.settle_claim(i, old_value, old_tenant, old); end if;
-    if new_value is not null then perform meridian.settle_claim(i, new_value, new_tenant, new); end if;
+    if old_value is not null then perform meridian.follow_value(i, old_value, old_tenant, old, false, allows_duplicates is not false); end if;
+    if new_value is not null then perform meridian.follow_value(i, new_value, new_tenant, new, true, false); end if;
   end loop;
+end $$;
+
+create or replace function meridian.claim_row${ROW_OPTIONS} $$
+begin
+  ${COMPILED_MARK}
+  -- A migration runs in every database, and each may have other rows. The agents repair the claims afterwards.
+  if ${IS_MIGRATING} then return null; end if;
+  perform meridian.claim_values(coalesce(pg_partition_root(tg_relid), tg_relid)::regclass, tg_op, old, new);
   return null;
+end $$;
+${CLAIM_COMPILE_SQL}
+-- The statement for each table with a claimed index that still lacks its trigger. Agents of 0.7.0 run it, and know no copies of claim_row.
+create or replace function meridian.missing_claim_triggers() returns table (schema name, name name, statement text) language plpgsql ${SAME_TEXT} as $$
+#variable_conflict use_column
+begin
+  return query select nspname, relname, format('create or replace trigger "${CLAIM_TRIGGER}" after insert or update or delete on %s
+      for each row execute function meridian.claim_row()', c.oid::regclass)
+    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
+      and not exists (select from pg_trigger where tgrelid = c.oid and ${IS_CLAIM_TRIGGER}) order by 1, 2;
 end $$;
 `

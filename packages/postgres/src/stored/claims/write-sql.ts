@@ -47,15 +47,28 @@ begin
 end $$;
 
 create or replace function meridian.write_claim(${parameters}) returns boolean language plpgsql as $$
+declare
+  place tid;
+  has_existed boolean;
 begin
-  if not is_held then
+  if not is_held and ${IS_SERIALIZABLE} then
+    -- Unlike a WHERE clause, ON CONFLICT finds the claim without locking an index page into which other writers insert.
+    insert into meridian.claim as c values (claimed_index, hashed, writer, hashed) on conflict (index_name, hash)
+      do update set stamp = c.stamp where meridian.may_change_claim(c.tenant, writer) returning ctid, stamp <> hashed into place, has_existed;
+    delete from meridian.claim where ctid = place;
+    return has_existed is true;
+  elsif not is_held then
     delete from meridian.claim where index_name = claimed_index and hash = hashed and meridian.may_change_claim(tenant, writer);
     return found;
   end if;
-  insert into meridian.claim as c values (claimed_index, hashed, holder) on conflict (index_name, hash)
-    do update set tenant = excluded.tenant, stamp = excluded.stamp where meridian.may_change_claim(c.tenant, writer);
-  if not found then return false; end if;
-  perform meridian.check_claim_doubts();
+  -- Most values are new, and PostgreSQL prepares DO UPDATE anew for each row.
+  insert into meridian.claim values (claimed_index, hashed, holder) on conflict do nothing;
+  if not found then
+    insert into meridian.claim as c values (claimed_index, hashed, holder) on conflict (index_name, hash)
+      do update set tenant = excluded.tenant, stamp = excluded.stamp where meridian.may_change_claim(c.tenant, writer);
+    if not found then return false; end if;
+  end if;
+  if exists (select from meridian.claim_doubt) then perform meridian.check_claim_doubts(); end if;
   return true;
 end $$;
 

@@ -52,8 +52,8 @@ const NEGATIVE = `
 export const exactly = (type: KeyType): string => (type === 'text' ? ' collate "C"' : '')
 
 /** How the entry of `tenant` ends in `meridian.gates`. */
-export const tagSql = (type: KeyType): string =>
-  `concat('/', ${type === 'text' ? `encode(convert_to(tenant, 'UTF8'), 'hex')` : 'tenant'}, ';')`
+export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
+  `concat('/', ${type === 'text' ? `encode(convert_to(${tenant}, 'UTF8'), 'hex')` : tenant}, ';')`
 
 /**
  * The checks that read `meridian.shard`.
@@ -222,17 +222,29 @@ begin
 end $$;`
 
 /**
- * `meridian.admit` for a tenant column of the type `integer`. PostgreSQL would parse a cast to `bigint` in the trigger's
- * condition again for each statement. `compile` gives both functions the same body, and this SQL undoes that.
+ * The signatures of the functions that do the same as `meridian.admit`. `compile` gives them all the same body.
+ *
+ * - `admit_claim` runs inside the trigger of claims, which has its own `search_path`. PostgreSQL would plan each expression of a
+ *   shared function again whenever that path differs from the last call, so twice in each transaction.
+ * - `admit_integer` is for a tenant column of the type `integer`. PostgreSQL would parse a cast to `bigint` in the trigger's
+ *   condition again for each statement.
  */
-export const admitIntegerSql = (type: KeyType): string =>
-  type === 'bigint'
-    ? `
-create or replace function meridian.admit_integer(tenant integer) returns boolean language plpgsql stable as $$
+export const admitCopies = (type: KeyType): string[] => [
+  `admit_claim(tenant ${type})`,
+  ...(type === 'bigint' ? ['admit_integer(tenant integer)'] : []),
+]
+
+/** Makes the {@link admitCopies} call `meridian.admit`, which undoes `compile`. */
+export const admitCopiesSql = (type: KeyType): string =>
+  admitCopies(type)
+    .map(
+      (signature) => `
+create or replace function meridian.${signature} returns boolean language plpgsql stable as $$
 begin
   return meridian.admit(tenant);
-end $$;`
-    : ''
+end $$;`,
+    )
+    .join('')
 
 /** The entry points of the fence. Release 0.4.0 has functions with these names, which stay in place while its agent may run. */
 export const entrancesSql = (type: KeyType): string => `

@@ -2,7 +2,7 @@ import { rows, transaction, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
-import { CALM, CALM_STEP_MS, exactly, HELD_CHARACTERS_MAX, NOW_MS, tagSql } from './admit-sql.ts'
+import { admitCopies, CALM, CALM_STEP_MS, exactly, HELD_CHARACTERS_MAX, NOW_MS, tagSql } from './admit-sql.ts'
 import { tenantLockSql } from './locks.ts'
 import type { FenceMirror } from './mirror.ts'
 import { CHECK_ORIGIN } from './origin-sql.ts'
@@ -62,7 +62,7 @@ begin
   end if;
   return meridian.look_up(tenant);
 end`
-    const signatures = [`admit(tenant ${keyType})`, ...(keyType === 'bigint' ? ['admit_integer(tenant integer)'] : [])]
+    const signatures = [`admit(tenant ${keyType})`, ...admitCopies(keyType)]
     const definition = `returns boolean language plpgsql stable as ${quoteText(body)}`
     await db.query(signatures.map((each) => `create or replace function meridian.${each} ${definition}`).join(';\n'))
   })

@@ -5,7 +5,7 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { raiseSql } from '../refusals.ts'
 import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
-import { admitIntegerSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
+import { admitCopiesSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
 import { FORCED_SQL, hintSql } from './forced-sql.ts'
 import { globalSql } from './global-sql.ts'
@@ -123,7 +123,7 @@ if exists (select from meridian.fence, meridian.installation where is_old and co
 update meridian.fence set is_compiled = false;
 ${entrancesSql(type)}
 end $entrances$;
-${admitIntegerSql(type)}
+${admitCopiesSql(type)}
 
 create or replace function meridian.forbid() returns trigger language plpgsql as $$
 begin
@@ -148,7 +148,7 @@ create or replace function meridian.open_token(tenant text) returns text languag
 /** Makes the triggers admit everything, without a lock on any table. {@link fenceSql} undoes it. */
 export const openFenceSql = (type: KeyType): string => `
 select pg_advisory_xact_lock(${CHANGE_LOCK});
-create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;${admitIntegerSql(type)}
+create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;${admitCopiesSql(type)}
 create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 

@@ -126,7 +126,7 @@ begin
   if relation = 0 and not is_first then return false; end if;
   -- Nothing refers to the claim of a unique value. So at the home it is no mixed write, and its commit waits for no other region.
   if relation = to_regclass('meridian.claim') then
-    if meridian.claims_for(null) then return meridian.admit(${quoteText(homeTenant(type))}::${type}); end if;
+    if meridian.claims_for(null) then return meridian.admit_claim(${quoteText(homeTenant(type))}::${type}); end if;
   end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);

@@ -9,7 +9,7 @@ import {
   TABLE_ASSUMPTIONS,
 } from '../assumptions.ts'
 import type { TableAssumption } from '../assumptions.ts'
-import { CLAIM_TRIGGER } from '../claims/trigger-sql.ts'
+import { CLAIM_TRIGGER } from '../claims/compile-sql.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { TRIGGER_VERSION } from '../fence/update-of-sql.ts'
 import { SCHEMA_VERSION } from '../installation.ts'

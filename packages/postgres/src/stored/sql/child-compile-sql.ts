@@ -17,8 +17,8 @@ export const FOLLOW_OPTIONS = `returns trigger language plpgsql
 /** The line in the body of `meridian.follow_parent` that a copy replaces with its static SQL. */
 export const COMPILED_MARK = '-- A copy has its compiled part here.'
 
-/** SQL for the name of a row of `pg_proc`. For a copy, it is `follow_parent`. */
-export const ORIGINAL_NAME = `regexp_replace(proname, '^follow_parent_[0-9]+$', 'follow_parent')`
+/** SQL for the name of a row of `pg_proc`. For a numbered copy, it is that of the original function, such as `follow_parent`. */
+export const ORIGINAL_NAME = `regexp_replace(proname, '(?<=^follow_parent|^claim_row|^claim_values)_[0-9]+$', '')`
 
 /** SQL: the table has a trigger that runs a copy. */
 export const hasCopySql = (table: string): string =>
