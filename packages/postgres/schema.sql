@@ -48,6 +48,13 @@ begin
   perform set_config('meridian.changed', change, true);
 end $$;
 
+CREATE FUNCTION meridian.admit_claim(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return meridian.admit(tenant);
+end $$;
+
 CREATE FUNCTION meridian.admit_global(relation regclass) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -61,7 +68,7 @@ begin
   if relation = 0 and not is_first then return false; end if;
   -- Nothing refers to the claim of a unique value. So at the home it is no mixed write, and its commit waits for no other region.
   if relation = to_regclass('meridian.claim') then
-    if meridian.claims_for(null) then return meridian.admit('0'::bigint); end if;
+    if meridian.claims_for(null) then return meridian.admit_claim('0'::bigint); end if;
   end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
@@ -356,11 +363,10 @@ CREATE TABLE meridian.claimed_index (
     is_filled boolean DEFAULT false NOT NULL
 );
 
-CREATE FUNCTION meridian.assign_claim(i meridian.claimed_index, value text, writer bigint, is_held boolean, holder bigint) RETURNS void
+CREATE FUNCTION meridian.assign_claim(i meridian.claimed_index, hashed uuid, writer bigint, is_held boolean, holder bigint) RETURNS void
     LANGUAGE plpgsql
     AS $$
 declare
-  hashed uuid := meridian.claim_hash((select hash from meridian.claim where index_name = ''), i.name, value);
   is_tentative boolean := (current_setting('meridian.tentative', true) <> '') is true;
   -- This is read only once. If the home has just moved, the fence refuses the claim, or the agent refuses the commit.
   is_home boolean := not is_tentative and meridian.claims_for(null);
@@ -368,7 +374,7 @@ declare
 begin
   -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back. A closed shard
   -- does not count as another region's, because it may open again before the commit.
-  if not (meridian.owns(writer) or writer is null and is_tentative) then return; end if;
+  if not ((strpos(current_setting('meridian.gates', true), concat('/', writer, ';')) > 0) is true or meridian.owns(writer) or writer is null and is_tentative) then return; end if;
   can_claim := is_home or meridian.can_claim(writer);
   if can_claim and hashed is not null then
     if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
@@ -1208,12 +1214,101 @@ begin
     where c.relation = target);
 end $_$;
 
+CREATE FUNCTION meridian.claim_branches(target regclass, OUT of_row text, OUT of_values text) RETURNS record
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    AS $_$
+declare
+  tenant integer := (select attnum from meridian.listed_table join pg_attribute on attrelid = relation and attname = tenant_column where relation = target);
+  compared integer[] := array[tenant];
+  is_complete boolean := true;
+  guards text;
+  guard text;
+  i record;
+begin
+  if tenant is null then return; end if;
+  for i in select c.name, c.definition, c.value_sql, not (indimmediate and indisvalid) as allows_duplicates, exists (select from pg_depend where classid = 'pg_class'::regclass and objid = x.indexrelid
+        and refclassid not in ('pg_constraint'::regclass, 'pg_opclass'::regclass) and (refclassid, refobjid) <> (classid, x.indrelid)) as names_others,
+        array(select tenant union select number from unnest((x.indkey::int2[])[0:x.indnkeyatts - 1]) number where number <> 0
+          union select number[1]::integer from regexp_matches(concat(indexprs, indpred), ':varattno (-?[0-9]+)', 'g') number order by 1) as numbers
+      from meridian.claimed_index c left join pg_index x on indexrelid = to_regclass(case cardinality(parse_ident(c.name)) when 1 then 'public.' else '' end || c.name) and indrelid = target
+      where c.relation = target order by c.name loop
+    -- The index has been dropped, or one of its expressions takes the whole row.
+    if i.allows_duplicates is null or i.numbers[1] <= 0 then
+      is_complete := false;
+      continue;
+    end if;
+    select format('meridian.index_shape(%L, %L, %L) = %L', target::oid, i.name, i.numbers,
+        concat(i.definition, ' ', string_agg(format('%s.%I', target, attname), ' ' order by attnum))) into guard from (select attnum, attname, atttypid, concat('"', replace(attname, '"', '""'), '"') as quoted
+        from pg_attribute where attrelid = target and attnum = any(i.numbers) and attnum > 0) a;
+    select concat(of_values, format('elsif root = ''%1$s''::regclass and i.name = %2$L and i.value_sql = %3$L and %5$s then
+      if not (''%1$s''::regclass is not null and %8$s) then
+        perform meridian.note_unclaimed(root);
+        continue;
+      end if;
+      allows_duplicates := %9$L;
+      if operation <> ''INSERT'' then select %3$s, %4$s into old_value, old_tenant from (select %6$s) t where ''%1$s''::regclass is not null; end if;
+      if operation <> ''DELETE'' then select %3$s, %4$s into new_value, new_tenant from (select %7$s) t where ''%1$s''::regclass is not null; end if;
+    ', target::oid, i.name, i.value_sql, min(quoted) filter (where attnum = tenant),
+        guard || case when i.names_others then format(' and pg_get_indexdef(to_regclass(%L)) = %L', to_regclass(case cardinality(parse_ident(i.name)) when 1 then 'public.' else '' end || i.name), i.definition) else '' end,
+        string_agg(format('old.%1$s as %1$s', quoted), ', ' order by attnum), string_agg(format('new.%1$s as %1$s', quoted), ', ' order by attnum),
+        string_agg(format('pg_typeof(new.%s)::text = %L', quoted, atttypid::regtype), ' and ' order by attnum), i.allows_duplicates))
+      into of_values from (select attnum, attname, atttypid, concat('"', replace(attname, '"', '""'), '"') as quoted
+        from pg_attribute where attrelid = target and attnum = any(i.numbers) and attnum > 0) a;
+    guards := concat(guards, ' and ', guard);
+    compared := compared || i.numbers;
+  end loop;
+  if guards is null or not is_complete then return; end if;
+  select format('if tg_op = ''UPDATE'' and %5$s = ''%1$s''::regclass %2$s then
+    if ''%1$s''::regclass is not null and record_image_eq(row(%3$s), row(%4$s)) then return null; end if;
+  end if;', target::oid, guards,
+      string_agg('old.' || quoted, ', ' order by attnum), string_agg('new.' || quoted, ', ' order by attnum),
+      (select case relkind when 'p' then 'pg_partition_root(tg_relid)' else 'tg_relid' end from pg_class where oid = target))
+    into of_row from (select attnum, attname, atttypid, concat('"', replace(attname, '"', '""'), '"') as quoted
+        from pg_attribute where attrelid = target and attnum = any(compared) and attnum > 0) a;
+end $_$;
+
 CREATE FUNCTION meridian.claim_hash(key uuid, index_name text, value text) RETURNS uuid
     LANGUAGE sql STABLE
     RETURN (encode(substr(sha256((uuid_send(key) || convert_to((index_name || (value COLLATE "C")), 'UTF8'::name))), 1, 16), 'hex'::text))::uuid;
 
+CREATE FUNCTION meridian.claim_key() RETURNS uuid
+    LANGUAGE plpgsql
+    AS $$
+declare
+  number bigint := coalesce(pg_sequence_last_value('meridian.claim_key_place'), 1);
+  place tid := concat('(', number >> 16, ',', number & 65535, ')');
+  key uuid;
+begin
+  select case index_name when '' then hash end into key from meridian.claim where ctid = place;
+  if key is not null then return key; end if;
+  select hash, ctid into key, place from meridian.claim where index_name = '';
+  if found then perform setval('meridian.claim_key_place', (p[0] * 65536 + p[1])::bigint) from (select place::text::point) given (p); end if;
+  return key;
+end $$;
+
 CREATE FUNCTION meridian.claim_row() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  -- A copy has its compiled part here.
+  -- A migration runs in every database, and each may have other rows. The agents repair the claims afterwards.
+  if current_setting('meridian.migrating', true) = 'on' then return null; end if;
+  perform meridian.claim_values(coalesce(pg_partition_root(tg_relid), tg_relid)::regclass, tg_op, old, new);
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.claim_values(root regclass, operation text, old anyelement, new anyelement) RETURNS void
+    LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
     SET "TimeZone" TO 'UTC'
     SET "DateStyle" TO 'ISO, MDY'
@@ -1226,32 +1321,39 @@ CREATE FUNCTION meridian.claim_row() RETURNS trigger
     SET row_security TO 'off'
     SET enable_seqscan TO 'off'
     AS $_$
+#variable_conflict use_column
 declare
-  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
   i meridian.claimed_index;
   query text;
+  -- A deferrable or invalid index can hold a value twice.
+  allows_duplicates boolean;
   old_value text collate "C";
   new_value text collate "C";
   old_tenant bigint;
   new_tenant bigint;
 begin
-  -- A migration runs in every database, and each may have other rows. The agents repair the claims afterwards.
-  if current_setting('meridian.migrating', true) = 'on' then return null; end if;
-  for i in select c.* from meridian.claimed_index c, meridian.installation where relation = root and complete order by name loop
-    select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname) into query
-      from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
-      where relation = root and pg_get_indexdef(to_regclass(case cardinality(parse_ident(i.name)) when 1 then 'public.' else '' end || i.name)) = i.definition;
-    if not found or current_setting('meridian.rows', true) = 'unfenced' then
+  for i in select * from meridian.claimed_index where relation = root and (select complete from meridian.installation) order by name loop
+    if current_setting('meridian.rows', true) = 'unfenced' then
       perform meridian.note_unclaimed(root);
       continue;
+    -- A copy has its compiled part here.
+    else
+      select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname), not (indimmediate and indisvalid)
+        into query, allows_duplicates
+        from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
+          left join pg_index on indexrelid = to_regclass(case cardinality(parse_ident(i.name)) when 1 then 'public.' else '' end || i.name)
+        where relation = root and pg_get_indexdef(to_regclass(case cardinality(parse_ident(i.name)) when 1 then 'public.' else '' end || i.name)) = i.definition;
+      if not found then
+        perform meridian.note_unclaimed(root);
+        continue;
+      end if;
+      if operation <> 'INSERT' then execute query into old_value, old_tenant using old; end if;
+      if operation <> 'DELETE' then execute query into new_value, new_tenant using new; end if;
     end if;
-    if tg_op <> 'INSERT' then execute query into old_value, old_tenant using old; end if;
-    if tg_op <> 'DELETE' then execute query into new_value, new_tenant using new; end if;
     continue when (old_value, old_tenant) is not distinct from (new_value, new_tenant);
-    if old_value is not null then perform meridian.settle_claim(i, old_value, old_tenant, old); end if;
-    if new_value is not null then perform meridian.settle_claim(i, new_value, new_tenant, new); end if;
+    if old_value is not null then perform meridian.follow_value(i, old_value, old_tenant, old, false, allows_duplicates is not false); end if;
+    if new_value is not null then perform meridian.follow_value(i, new_value, new_tenant, new, true, false); end if;
   end loop;
-  return null;
 end $_$;
 
 CREATE FUNCTION meridian.claims_for(tenant bigint) RETURNS boolean
@@ -1366,6 +1468,16 @@ begin
   end loop;
 end $$;
 
+CREATE FUNCTION meridian.compile_claims() RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+begin
+  perform meridian.write_claim_copies(suffix, target) from (
+    select substring(proname from '_[0-9]+$') as suffix, tgrelid as target from pg_trigger join pg_proc p on p.oid = tgfoid
+    where tgrelid in (select relation::oid from meridian.claimed_index) and exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, 'claim_row_')) offset 0) copies;
+end $_$;
+
 CREATE FUNCTION meridian.continues(copy jsonb, item jsonb) RETURNS boolean
     LANGUAGE plpgsql IMMUTABLE
     AS $$
@@ -1419,6 +1531,22 @@ begin
     'streams', array(select distinct stream from spans where counts and stream is not null),
     'leases', array(select distinct lease from spans where counts and lease is not null)) into known;
   return set_config('meridian.coverage', known::text, false);
+end $$;
+
+CREATE FUNCTION meridian.create_claim_trigger(target regclass) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  used oid[];
+  n integer := 1;
+begin
+  perform pg_advisory_xact_lock(1296388670, 2);
+  used := array(select distinct tgfoid from pg_trigger);
+  while to_regproc('meridian.claim_row_' || n) = any(used) loop n := n + 1; end loop;
+  perform meridian.write_claim_copies('_' || n, target);
+  execute format('create or replace trigger %I after insert or update or delete on %s for each row execute function meridian.claim_row_%s()',
+    coalesce((select min(tgname::text) from pg_trigger where tgrelid = target and exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, 'claim_row'))), 'Meridian_claim'), target, n);
 end $$;
 
 CREATE FUNCTION meridian.decision_for(request uuid, prepared text) RETURNS text
@@ -1836,6 +1964,31 @@ begin
   return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
 end $_$;
 
+CREATE FUNCTION meridian.follow_value(i meridian.claimed_index, value text, writer bigint, image anyelement, is_taken boolean, may_be_held boolean) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  hashed uuid := meridian.claim_hash(meridian.claim_key(), i.name, value);
+  entry text collate "C" := concat(is_taken, left(hashed::text, 8), ';');
+  begun text collate "C" := encode(timestamptz_send(statement_timestamp()), 'hex') || ';';
+  changed text collate "C" := current_setting('meridian.changed_values', true);
+begin
+  if starts_with(changed, begun) then
+    may_be_held := may_be_held or strpos(changed, concat(';', not is_taken, substr(entry, 2))) > 0 or strpos(changed, concat(not is_taken, '*')) > 0;
+    if octet_length(changed) > 4000 then
+      changed := concat(begun, case when strpos(changed, ';t') > 0 then 't*;' end, case when strpos(changed, ';f') > 0 then 'f*;' end);
+    end if;
+    changed := set_config('meridian.changed_values', changed || case strpos(changed, concat(is_taken, '*')) when 0 then entry else '' end, true);
+  else
+    changed := set_config('meridian.changed_values', begun || entry, true);
+  end if;
+  if may_be_held then
+    perform meridian.settle_claim(i, value, writer, image);
+  else
+    perform meridian.assign_claim(i, hashed, writer, is_taken, case when is_taken then writer end);
+  end if;
+end $$;
+
 CREATE FUNCTION meridian.forbid() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -2134,6 +2287,22 @@ begin
   from meridian.spanning_indexes() s join pg_index i on i.indexrelid = s.index, pg_control_system();
 end $$;
 
+CREATE FUNCTION meridian.index_shape(target regclass, index_name text, numbers integer[]) RETURNS text
+    LANGUAGE sql IMMUTABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    AS $$
+  select concat(pg_get_indexdef(to_regclass(case cardinality(parse_ident(index_name)) when 1 then 'public.' else '' end || index_name)), ' ', string_agg(identity, ' ' order by number))
+  from unnest(numbers) number, pg_identify_object('pg_class'::regclass, target, number)
+$$;
+
 CREATE FUNCTION meridian.insert_claim(image jsonb) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -2170,7 +2339,8 @@ declare
   is_own boolean;
 begin
   if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;
-  select stream = own or version is null into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
+  if (current_setting('meridian.source_list_version', true) = concat(own, ' ', pg_sequence_last_value('meridian.copy_writer'))) is not true then perform meridian.list_sources(own); end if;
+  select (stream = own or version is null) is true into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
   return is_own is true;
 end $$;
 
@@ -2357,6 +2527,28 @@ CREATE FUNCTION meridian.leaves_out(tenant anyelement) RETURNS boolean
 begin
   if current_setting('meridian.rows', true) <> '' then return meridian.passes_over(tenant::bigint); end if;
   return false;
+end $$;
+
+CREATE FUNCTION meridian.list_sources(own text) RETURNS void
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  writer xid8 := pg_sequence_last_value('meridian.copy_writer')::text::xid8;
+  list text;
+begin
+  -- With a list, the guard no longer records the restart of its worker. A snapshot can count its own transaction as ended.
+  if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true or writer = pg_current_xact_id_if_assigned()
+    or not pg_visible_in_snapshot(writer, pg_current_snapshot()) then return; end if;
+  select concat(string_agg(('x' || encode(start_key, 'hex')), ' ' order by start_key)) into list
+    from (select start_key, is_own, lag(is_own, 1, false) over (order by start_key) as was_own
+      from (select start_key, (stream = own or version is null) is true and row_number() over (order by start_key) < 10000 as is_own
+        from meridian.copy order by start_key limit 10000) first) pairs
+    where is_own <> was_own;
+  perform set_config('meridian.source_list', case when length(list) > 8000 then '' else list end, false),
+    set_config('meridian.source_list_version', concat(own, ' ', writer), false);
 end $$;
 
 CREATE FUNCTION meridian.local_names() RETURNS SETOF name
@@ -2597,7 +2789,7 @@ begin
   return query select nspname, relname, format('create or replace trigger "Meridian_claim" after insert or update or delete on %s
       for each row execute function meridian.claim_row()', c.oid::regclass)
     from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
-      and not exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.claim_row'::regproc) order by 1, 2;
+      and not exists (select from pg_trigger where tgrelid = c.oid and exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, 'claim_row'))) order by 1, 2;
 end $$;
 
 CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
@@ -2719,6 +2911,15 @@ CREATE FUNCTION meridian.next_version() RETURNS bigint
 begin
   perform pg_advisory_xact_lock(1296388696, 0);
   return nextval('meridian.versions');
+end $$;
+
+CREATE FUNCTION meridian.note_copy_writer() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  perform pg_advisory_xact_lock(1296388696, 0);
+  perform setval('meridian.copy_writer', pg_current_xact_id()::text::bigint);
+  return null;
 end $$;
 
 CREATE FUNCTION meridian.note_duplicate_handling(writer xid) RETURNS void
@@ -2868,6 +3069,28 @@ CREATE TABLE meridian.shard (
 CREATE FUNCTION meridian.open_token(tenant text) RETURNS text
     LANGUAGE sql
     RETURN (SELECT CASE WHEN ((meridian.gauge('meridian.open_'::text, below.gate) = below.opening) AND (meridian.gauge('meridian.until_'::text, below.gate) > meridian.now_ms()) AND (COALESCE(pg_sequence_last_value(('meridian.paused_until'::text)::regclass), (0)::bigint) <= meridian.now_ms()) AND CASE WHEN ((current_setting('meridian.watched'::text, true) = 'on'::text) AND (current_setting('transaction_read_only'::text) = 'off'::text)) THEN meridian.note_reader() ELSE true END) THEN below.token ELSE NULL::text END AS "case" FROM (SELECT shard.gate, shard.opening, shard.token, shard.high FROM meridian.shard WHERE (shard.low <= (open_token.tenant)::bigint) ORDER BY shard.low DESC LIMIT 1) below WHERE ((below.gate IS NOT NULL) AND ((below.high IS NULL) OR ((open_token.tenant)::bigint < below.high))));
+
+CREATE FUNCTION meridian.outdated_claim_copies(suffix text, target regclass) RETURNS TABLE(copy text, original oid, statement text)
+    LANGUAGE sql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    AS $$
+  select name || suffix, o.oid, format('create or replace function meridian.%s%s%s %L', name, suffix, options, body)
+  from meridian.claim_branches(target), lateral (values ('claim_values', '(root regclass, operation text, old anyelement, new anyelement) returns void language plpgsql
+  set search_path = pg_catalog, pg_temp set timezone = ''UTC'' set datestyle = ''ISO, MDY'' set intervalstyle = postgres
+  set bytea_output = hex set extra_float_digits = 3 set quote_all_identifiers = off set standard_conforming_strings = on set jit = off set row_security = off set enable_seqscan = off as', of_values),
+      ('claim_row', '() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as', of_row)) wanted (name, options, branches)
+    join pg_proc o on o.proname = name::name and o.pronamespace = 'meridian'::regnamespace,
+    replace(replace(o.prosrc, 'meridian.claim_values(', 'meridian.claim_values' || suffix || '('), '-- A copy has its compiled part here.', concat(branches)) body
+  where not exists (select from pg_proc where proname = (name || suffix)::name and pronamespace = o.pronamespace and prosrc = body)
+$$;
 
 CREATE FUNCTION meridian.outdated_copies(target regclass) RETURNS TABLE(copy name, body text)
     LANGUAGE plpgsql STABLE
@@ -3129,7 +3352,7 @@ select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select x
   meridian.claims_for(null) as "isHome", case home ->> 'state' when 'following' then home ->> 'source' end as home, (select hash from meridian.claim where index_name = '') is not null as "hasKey",
   null as written,
   (select coalesce(json_object_agg(name, concat_ws(' ', since, t.xmin, pg_snapshot_xmin(pg_current_snapshot()) > since)), '{}')
-   from meridian.claimed_index join pg_trigger t on tgrelid = relation and tgfoid = 'meridian.claim_row'::regproc) as versions
+   from meridian.claimed_index join pg_trigger t on tgrelid = relation and exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, 'claim_row'))) as versions
 from (select (select document from meridian.copy where start_key = '') as home) copy) t), 0),
         meridian.mixed_obstacle(null));
       when 'roles' then answer := concat_ws(' ',
@@ -3397,6 +3620,7 @@ begin
     dropped as (delete from meridian.claimed_index where name not in (select name from wanted))
   insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
     on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
+  perform meridian.compile_claims();
   return query select * from meridian.missing_claim_triggers();
 end $$;
 
@@ -3783,7 +4007,7 @@ begin
       where tenant::bigint is not distinct from $2 or tenant is null and $3 or meridian.claims_for(tenant::bigint)
       order by tenant::bigint is distinct from $2 limit 1$sql$, i.holders_sql)
     into holder, is_held using image, writer, (current_setting('meridian.tentative', true) <> '') is true;
-  perform meridian.assign_claim(i, value, writer, is_held is true, holder);
+  perform meridian.assign_claim(i, meridian.claim_hash(meridian.claim_key(), i.name, value), writer, is_held is true, holder);
 end $_$;
 
 CREATE FUNCTION meridian.signal_change(moment text, root regclass, was text, becomes text) RETURNS void
@@ -3814,6 +4038,11 @@ begin
   if own = '-' then
     perform meridian.admit_replica(tenant);
     return false;
+  end if;
+  -- The lock comes first, because the agent may change meridian.copy until it is granted.
+  if pg_advisory_xact_lock_shared(1296388697, hashtext(own)) is not null and current_setting('meridian.source_list_version', true) = concat(own, ' ', pg_sequence_last_value('meridian.copy_writer'))
+    and width_bucket(('x' || encode(convert_to(lpad(tenant, 19, '0'), 'UTF8'), 'hex')) collate "C", string_to_array(current_setting('meridian.source_list', true), ' ')) % 2 = 1 then
+    return set_config('meridian.accepted', '=' || tenant, true) is null;
   end if;
   return not meridian.is_source(own, tenant) or set_config('meridian.accepted', '=' || tenant, true) is null;
 end $$;
@@ -4289,15 +4518,28 @@ end $$;
 CREATE FUNCTION meridian.write_claim(claimed_index text, hashed uuid, is_held boolean, holder bigint, writer bigint) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
+declare
+  place tid;
+  has_existed boolean;
 begin
-  if not is_held then
+  if not is_held and current_setting('transaction_isolation') = 'serializable' then
+    -- Unlike a WHERE clause, ON CONFLICT finds the claim without locking an index page into which other writers insert.
+    insert into meridian.claim as c values (claimed_index, hashed, writer, hashed) on conflict (index_name, hash)
+      do update set stamp = c.stamp where meridian.may_change_claim(c.tenant, writer) returning ctid, stamp <> hashed into place, has_existed;
+    delete from meridian.claim where ctid = place;
+    return has_existed is true;
+  elsif not is_held then
     delete from meridian.claim where index_name = claimed_index and hash = hashed and meridian.may_change_claim(tenant, writer);
     return found;
   end if;
-  insert into meridian.claim as c values (claimed_index, hashed, holder) on conflict (index_name, hash)
-    do update set tenant = excluded.tenant, stamp = excluded.stamp where meridian.may_change_claim(c.tenant, writer);
-  if not found then return false; end if;
-  perform meridian.check_claim_doubts();
+  -- Most values are new, and PostgreSQL prepares DO UPDATE anew for each row.
+  insert into meridian.claim values (claimed_index, hashed, holder) on conflict do nothing;
+  if not found then
+    insert into meridian.claim as c values (claimed_index, hashed, holder) on conflict (index_name, hash)
+      do update set tenant = excluded.tenant, stamp = excluded.stamp where meridian.may_change_claim(c.tenant, writer);
+    if not found then return false; end if;
+  end if;
+  if exists (select from meridian.claim_doubt) then perform meridian.check_claim_doubts(); end if;
   return true;
 end $$;
 
@@ -4309,6 +4551,31 @@ begin
   return meridian.write_claim(claimed_index, hashed, is_held, holder, writer);
 exception when lock_not_available then
   perform meridian.refuse_for_now('CLAIM_LOCKED', 'Another transaction is committing the same unique value.');
+end $$;
+
+CREATE FUNCTION meridian.write_claim_copies(suffix text, target regclass) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  f record;
+  is_new boolean;
+  role text;
+begin
+  if not exists (select from meridian.outdated_claim_copies(suffix, target)) then return; end if;
+  perform pg_advisory_xact_lock(1296388670, 2);
+  for f in select * from meridian.outdated_claim_copies(suffix, target) loop
+    is_new := to_regproc('meridian.' || f.copy) is null;
+    execute f.statement;
+    continue when not is_new;
+    -- A copy gets the owner and the privileges of its original, whoever creates it and whatever the default privileges are.
+    execute (select format('alter function meridian.%s owner to %s', f.copy, proowner::regrole) from pg_proc where oid = f.original);
+    for role in select distinct case grantee when 0 then 'public' else grantee::regrole::text end
+        from pg_proc, aclexplode(coalesce(proacl, acldefault('f', proowner))) where oid = ('meridian.' || f.copy)::regproc and grantee <> proowner loop
+      execute format('revoke all on function meridian.%s from %s', f.copy, role);
+    end loop;
+    if has_function_privilege('public', f.original, 'execute') then execute format('grant execute on function meridian.%s to public', f.copy); end if;
+  end loop;
 end $$;
 
 CREATE FUNCTION meridian.write_whole() RETURNS trigger
@@ -4421,6 +4688,13 @@ CREATE TABLE meridian.claim_doubt (
     tenant text
 );
 
+CREATE SEQUENCE meridian.claim_key_place
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
 CREATE TABLE meridian.claim_settings (
     single boolean DEFAULT true NOT NULL,
     is_on boolean NOT NULL,
@@ -4453,6 +4727,13 @@ CREATE UNLOGGED SEQUENCE meridian.copy_outdated_at
     START WITH 0
     INCREMENT BY 1
     MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE SEQUENCE meridian.copy_writer
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
     NO MAXVALUE
     CACHE 1;
 
@@ -5951,6 +6232,10 @@ ALTER TABLE meridian.unrecorded ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.uuid_key_rule FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.uuid_key_rule ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER outdate_lists BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.copy FOR EACH STATEMENT EXECUTE FUNCTION meridian.note_copy_writer();
+
+ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER outdate_lists;
 
 ALTER TABLE ONLY meridian.schema_step
     ADD CONSTRAINT schema_step_version_fkey FOREIGN KEY (version) REFERENCES meridian.schema_version(version) ON DELETE CASCADE;

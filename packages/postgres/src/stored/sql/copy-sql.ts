@@ -5,7 +5,8 @@ import { BASE_LOCKS } from '../fence/fence-sql.ts'
 // rows of the range are: owned here, replicated by a certain subscription (stream), or outdated. The agent that manages the
 // database plans from what it has read, and must not overwrite what an apply worker has changed since.
 
-const COPY_LOCK = BASE_LOCKS + 20
+/** The first key of the advisory lock that serializes the changes of `meridian.copy`. */
+export const COPY_LOCK = BASE_LOCKS + 20
 
 /** The SQLSTATE of a change that was planned by a state that is out of date. */
 export const OUTDATED_PLAN = 'MD001'

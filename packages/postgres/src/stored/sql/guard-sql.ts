@@ -7,6 +7,7 @@ import { STREAM_NAME_PATTERN } from '../names.ts'
 import { changedTenantSql } from './changed-tenant-sql.ts'
 import { BY_INDEX } from './copy-sql.ts'
 import { replicaWriteSql } from './replica-write-sql.ts'
+import { HAS_SOURCE_LIST, IS_SOURCE, isInSourceList, SOURCE_LIST_SQL } from './source-list-sql.ts'
 import { NOTE_RESTART, WORKER_RESTART_SQL } from './worker-restart-sql.ts'
 
 // The guard is a pair of replica triggers on each replicated table. It applies a tenant's rows only from the one
@@ -23,7 +24,7 @@ export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hasht
  * The guard's functions. Sessions in replica mode that are not Meridian's workers get the ordinary ownership check, the
  * fence.
  */
-export const guardSql = (type: KeyType): string => `${WORKER_RESTART_SQL}
+export const guardSql = (type: KeyType): string => `${WORKER_RESTART_SQL}${SOURCE_LIST_SQL}
 -- The name of the subscription that this process works for, if Meridian has created it. Otherwise a dash.
 -- After a promotion, the slot may have passed changes that this server lacks. So the worker applies nothing until the agent
 -- has replaced the slot: see steps/rewind-stream.ts.
@@ -42,7 +43,7 @@ begin
   return set_config('meridian.stream', coalesce(own, '-'), false);
 end $$;
 
--- Whether the tenant is replicated by the stream "own". A row without a version is from 0.4.0, whose streams need no guard.
+-- Whether the tenant is replicated by the stream "own".
 create or replace function meridian.is_source(own text, tenant text) returns boolean language plpgsql ${BY_INDEX} as $$
 declare
   -- Unlike PERFORM, an assignment does not start the executor. The query below takes its snapshot after this lock.
@@ -51,7 +52,8 @@ declare
   is_own boolean;
 begin
   ${NOTE_RESTART}
-  select stream = own or version is null into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
+  if (${HAS_SOURCE_LIST}) is not true then perform meridian.list_sources(own); end if;
+  select ${IS_SOURCE} into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
   return is_own is true;
 end $$;
 
@@ -66,6 +68,11 @@ begin
   if own = '-' then
     perform meridian.admit_replica(tenant);
     return false;
+  end if;
+  -- The lock comes first, because the agent may change meridian.copy until it is granted.
+  if pg_advisory_xact_lock_shared(${streamLock('own')}) is not null and ${HAS_SOURCE_LIST}
+    and ${isInSourceList(keySql(type, 'tenant'))} then
+    return set_config('meridian.accepted', '=' || tenant, true) is null;
   end if;
   return not meridian.is_source(own, tenant) or set_config('meridian.accepted', '=' || tenant, true) is null;
 end $$;

@@ -18,8 +18,11 @@ export const MAY_READ_ORIGIN = {
  */
 const STAGE = `current_setting('meridian.restart', true)`
 
+/** SQL: this worker has nothing more to record. */
+export const HAS_NOTED_RESTART = `${STAGE} in ('noted', 'marked')`
+
 /** A PL/pgSQL statement for each replicated transaction that can advance the origin. `own` is the subscription's name. */
-export const NOTE_RESTART = `if (${STAGE} in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;`
+export const NOTE_RESTART = `if (${HAS_NOTED_RESTART}) is not true then perform meridian.note_restart(own); end if;`
 
 /** A PL/pgSQL statement for each mark that follows from the previous one, and so shows that no mark was skipped. */
 export const FORGET_RESTARTS = `if ${STAGE} is distinct from 'marked' then
