@@ -2,10 +2,13 @@ import { systemClock } from '@meridian/loop'
 import { MigrationLogin, splitStatements } from '@meridian/postgres/migrations'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { errorIn, queryOf } from '../../../packages/postgres/src/schema/run/wire.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startLoginRegions } from '../../support/postgres-login.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { RoundTrips } from '../../support/round-trips.ts'
 import { run as runCommand } from '../../support/run-command.ts'
+
+const CARDS_OF_2 = 'select count(*) from cards where tenant = 2'
 
 // One cluster goes through all cases, under writes.
 describe('schema run', () => {
@@ -18,6 +21,38 @@ describe('schema run', () => {
     copies = copiesNow()
   }, 400_000)
   afterAll(() => shop?.[Symbol.asyncDispose]())
+
+  /** A login in this process, for which the database of `eu` is near and that of `us` is far. */
+  async function loginNearEu(trips: RoundTrips, onStep = (_step: string) => Promise.resolve()) {
+    const { us, eu } = shop.regions
+    const login = await MigrationLogin.open({
+      keyspace: 'shop',
+      addresses: [await trips.to(us.address, 'far'), await trips.to(eu.address, 'near')],
+      pauseMs: 150_000,
+      chosenKinds: {},
+      clock: systemClock,
+      note: () => {},
+      beforeChanges: (hold) => hold(),
+      onStep,
+    })
+    const session = await login.session(new Map())
+    const run = async (sql: string): Promise<Buffer[]> => {
+      const answer: Buffer[] = []
+      for (const statement of splitStatements(sql)) answer.push(...(await session.run(statement, queryOf, true)))
+      expect(errorIn(answer)).toBeUndefined()
+      return answer
+    }
+    const migrate = async (sql: string): Promise<void> => {
+      await run(sql)
+      expect(errorIn(await session.sync())).toBeUndefined()
+    }
+    /** The round trips to `us`, from the request that pauses writes to the answer that they go on. */
+    const tripsInPause = async (sql: string): Promise<number> => {
+      await trips.during('insert into meridian.migration', () => migrate(sql))
+      return trips.count
+    }
+    return { login, session, run, migrate, tripsInPause, [Symbol.dispose]: () => login[Symbol.dispose]() }
+  }
 
   it('pauses nothing and makes no version if the tool only reads, and exits as the tool does', async () => {
     const report =
@@ -94,34 +129,14 @@ describe('schema run', () => {
   })
 
   it('leads from the near database, needs few round trips to the far one, and reads only what it writes', async () => {
-    const { us, eu } = shop.regions
     using trips = new RoundTrips()
     let read: unknown[] = []
     const READ = `select to_json(pg_stat_get_xact_tuples_returned(oid) + pg_stat_get_xact_tuples_fetched(oid)) from pg_class where relname = 'big'`
-    using login = await MigrationLogin.open({
-      keyspace: 'shop',
-      addresses: [await trips.to(us.address, 'far'), await trips.to(eu.address, 'near')],
-      pauseMs: 150_000,
-      chosenKinds: {},
-      clock: systemClock,
-      note: () => {},
-      beforeChanges: (hold) => hold(),
-      async onStep(step) {
-        if (step === 'compared' && read.length === 0) read = await readNow()
-      },
+    using near = await loginNearEu(trips, async (step) => {
+      if (step === 'compared' && read.length === 0) read = await readNow()
     })
+    const { login, session, run, migrate, tripsInPause } = near
     expect(login.databases.members.map(({ node }) => node)).toEqual(['eu-pg', 'us-pg'])
-    const session = await login.session(new Map())
-    const run = async (sql: string): Promise<Buffer[]> => {
-      const answer: Buffer[] = []
-      for (const statement of splitStatements(sql)) answer.push(...(await session.run(statement, queryOf, true)))
-      expect(errorIn(answer)).toBeUndefined()
-      return answer
-    }
-    const migrate = async (sql: string): Promise<void> => {
-      await run(sql)
-      expect(errorIn(await session.sync())).toBeUndefined()
-    }
     const readNow = async (): Promise<number[]> => [
       Number((await run(READ))[1]?.toString('utf8', 11)),
       Number(await login.databases.members[1]?.follower?.ask(READ)),
@@ -138,8 +153,7 @@ describe('schema run', () => {
     await migrate(`create table big (tenant bigint, id uuid default gen_random_uuid(), n int, at timestamptz, primary key (tenant, id));
       create index on big (n); insert into big select 1 + n % 2 * 10, md5(n::text)::uuid, n from generate_series(1, 10000) n`)
 
-    await trips.during('insert into meridian.migration', () => migrate('alter table big add note text'))
-    expect(trips.count).toBeOneOf([7, 8])
+    expect(await tripsInPause('alter table big add note text')).toBe(7)
 
     expect(await rowsReadBy(`update big set note = 'seen' where n = 1`)).toBeLessThan(20)
     expect(
@@ -152,12 +166,9 @@ describe('schema run', () => {
     ).toBe(0)
     await migrate(`create table decks (id int primary key, card bigint not null references cards);
       insert into decks select tenant, min(id) from cards group by tenant`)
-    await trips.during('insert into meridian.migration', () =>
-      migrate(
-        `create table slots (id serial primary key, deck int not null references decks, owner int references users)`,
-      ),
-    )
-    expect(trips.count).toBeLessThan(14)
+    const slots =
+      'create table slots (id serial primary key, deck int not null references decks, owner int references users)'
+    expect(await tripsInPause(slots)).toBeLessThan(14)
     await migrate('insert into slots (deck) values (1), (11)')
     expect(await shop.everywhere('select count(*) from slots where tenant = deck')).toEqual(['2', '2'])
     // Each database chooses other rows, so the whole table is compared.
@@ -193,5 +204,38 @@ describe('schema run', () => {
     await shop.sound()
     expect(copiesNow()).toEqual(copies)
     expect(await shop.bank.missing()).toEqual([])
+  })
+
+  it('needs few round trips to a far lead too, because the near database plans', async () => {
+    const { us, until, command, settled } = shop.regions
+    await us.sql('insert into cards (tenant) values (2)')
+    await until('tenant 2 is only in us', () => command('tenant restrict shop/2 --to us'), MOVE_ABORTED)
+    await settled(0)
+    await until('eu has deleted the rows', async () => (await shop.everywhere(CARDS_OF_2)).join() === '1,0')
+    using trips = new RoundTrips()
+    using far = await loginNearEu(trips)
+    const { login, session, run, migrate, tripsInPause } = far
+    const { members, nearest } = login.databases
+    expect([members[0].node, nearest.node]).toEqual(['us-pg', 'eu-pg'])
+
+    expect(await tripsInPause('alter table cards add note text')).toBe(8)
+    expect(await tripsInPause('create table hands (tenant bigint not null, id int primary key)')).toBe(9)
+    await migrate('alter table plans add tenant bigint')
+    expect(login.decisions).toMatchObject([{ name: 'hands', kind: 'tenant' }])
+
+    // The near database does not see what DDL does in the lead alone.
+    await migrate('create table days (tenant bigint, day int, primary key (tenant, day)) partition by list (day)')
+    for (const table of ['lonely (id int)', 'lonely partition of days default']) {
+      await run(`do $$ begin if (${CARDS_OF_2}) > 0 then create table ${table}; end if; end $$`)
+      expect(errorIn(await session.sync())?.message).toContain('lonely: it would exist in some databases only')
+    }
+    await session.close()
+    expect(await shop.everywhere(`select to_regclass('public.lonely')`)).toEqual([null, null])
+    await us.sql('insert into hands values (1, 1)')
+    await until(
+      'the row is streamed',
+      async () => (await shop.everywhere('select count(*) from hands')).join() === '1,1',
+    )
+    await expect(us.sql('insert into hands values (11, 2)')).rejects.toThrow('NOT_LEADER')
   })
 })

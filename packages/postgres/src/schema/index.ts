@@ -20,6 +20,8 @@ export type { Parsed } from './run/login/classify.ts'
 /** @internal */
 export { MigrationLogin } from './run/login/login.ts'
 /** @internal */
+export type { FoundSchema } from './run/login/login.ts'
+/** @internal */
 export type { ToolSession } from './run/login/tool-session.ts'
 /** @internal */
 export type { ChosenKinds } from './run/login/kinds.ts'

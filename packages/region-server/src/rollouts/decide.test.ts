@@ -98,6 +98,13 @@ test.each<[string, Partial<SubjectRecord>, Partial<Facts>, Partial<SubjectRecord
     { unanswered: [{ region: US, isLost: true }], owners: [EU] },
     { stage: 'contract' },
   ],
+  ['the first wave has a canary', { stage: 'check' }, {}, { stage: 'expand', waves: [EU], wave: 0, canary: 'eu/n1' }],
+  [
+    'a version of `schema run` goes to all regions at once',
+    { stage: 'check', hints: { run: 'true' } },
+    {},
+    { stage: 'expand', waves: [EU], wave: 1, canary: '' },
+  ],
   ['no wave begins without the texts', { stage: 'check' }, of({ done: 2 }, { hasTexts: false }), undefined],
   [
     'a failed check ends the rollout',

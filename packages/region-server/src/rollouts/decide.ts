@@ -125,6 +125,8 @@ function firstWave(record: SubjectRecord, surveys: Facts['surveys']): SubjectRec
   const waves = [...new Set([...record.rules.regions, ...withTargets.toSorted()])].filter((each) =>
     withTargets.includes(each),
   )
+  // A version of `schema run` records what all databases have already committed, so a canary could find nothing out.
+  if (record.hints['run'] !== undefined) return { ...record, stage: 'expand', waves, wave: waves.length, canary: '' }
   const first = waves.find((region) => surveys.get(region)?.canary !== '')
   const survey = first && surveys.get(first)
   if (survey === undefined) return { ...record, stage: 'expand', waves, wave: Math.min(1, waves.length), canary: '' }

@@ -1,18 +1,37 @@
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
+import type { MeridianClient } from '@meridian/client'
 import { loadProcessConfig, parseYaml, readConfig } from '@meridian/deploy'
 import { connect, formatAddress, parseAddress, tablesFile } from '@meridian/postgres'
 import type { Database, DatabaseAddress, Tables } from '@meridian/postgres'
 import { resolveAddress } from '@meridian/postgres/adopt'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
+import type { KeyspaceName, RegionId } from '@meridian/topology'
+import { connect as connectToCluster } from '../../connection/connection.ts'
 import { REGIONS } from '../../paths.ts'
 import type { CommandContext } from '../../program/program.ts'
 
-export interface DatabaseOptions {
+interface FindOptions {
   readonly config?: string
   /** A bare word that is no node pool of this machine is the name of a database, as in psql. */
   readonly takesDatabaseName?: boolean
+}
+
+export interface DatabaseOptions extends FindOptions {
   readonly statementTimeout: number
+}
+
+interface FoundDatabase {
+  /** The name of its agent. Undefined if the user has given its URL. */
+  readonly agent: string | undefined
+  readonly address: DatabaseAddress
+}
+
+const nameOf = ({ agent, address }: FoundDatabase): string => agent ?? formatAddress(address)
+
+function assertDistinct(found: readonly FoundDatabase[]): void {
+  const twice = found.map(nameOf).find((name, at, names) => names.indexOf(name) < at)
+  if (twice !== undefined) throw new MeridianError('INVALID_ARGUMENT', `${twice} is named twice`)
 }
 
 const POOL = /^[a-z][a-z0-9-]*$/
@@ -36,15 +55,14 @@ export async function withDatabases<T>(
 ): Promise<T> {
   const { signal } = context
   const places = await findDatabases(context, named, options)
+  assertDistinct(places)
   const databases = new Map<string, Database>()
   using open = new DisposableStack()
   const interrupt = (): void => open.dispose()
   signal.addEventListener('abort', interrupt)
   open.defer(() => signal.removeEventListener('abort', interrupt))
-  for (const { agent, address } of places) {
-    const name = agent ?? formatAddress(address)
-    if (databases.has(name)) throw new MeridianError('INVALID_ARGUMENT', `${name} is named twice`)
-    const db = await connect(address, {
+  for (const place of places) {
+    const db = await connect(place.address, {
       connectTimeoutMs: context.options.timeoutMs,
       statementTimeoutMs: options.statementTimeout,
     })
@@ -54,7 +72,7 @@ export async function withDatabases<T>(
     open.defer(close)
     // So the server also ends a running statement when we go away. Some systems lack this setting.
     await db.query(`set client_connection_check_interval = '1s'`).catch(() => {})
-    databases.set(name, db)
+    databases.set(nameOf(place), db)
   }
   try {
     return await work(
@@ -75,19 +93,57 @@ export const typedAddress = ({ terminal }: CommandContext, url: string): Databas
 export async function findDatabases(
   context: CommandContext,
   named: readonly string[],
-  options: DatabaseOptions,
-): Promise<{ agent: string | undefined; address: DatabaseAddress }[]> {
+  options: FindOptions,
+): Promise<FoundDatabase[]> {
   const [first = ''] = named
   const urls = named.length === 1 && POOL.test(first) ? await urlsOfPool(context, first, options) : undefined
   if (urls === undefined) return named.map((url) => ({ agent: undefined, address: typedAddress(context, url) }))
   return urls.map(([agent, url]) => ({ agent, address: parseAddress(url) }))
 }
 
+/**
+ * Finds the databases of a keyspace: those that `--database` names, or else those of its node pool.
+ *
+ * @param known.pool Without it, the pool is assumed to have the name of its keyspace, as it usually has. Only otherwise does
+ *   this ask the control plane, which may be lost.
+ * @param known.region A lab has the configurations of all regions on one machine, and each reaches the databases as its region
+ *   does. That of this region is preferred.
+ */
+export async function findKeyspaceDatabases(
+  context: CommandContext,
+  keyspace: KeyspaceName,
+  options: FindOptions & { readonly database?: readonly string[] },
+  known: { readonly pool?: string | undefined; readonly region?: RegionId | undefined } = {},
+): Promise<FoundDatabase[]> {
+  const { pool, region } = known
+  const find = (named: readonly string[]): Promise<FoundDatabase[]> =>
+    region === undefined
+      ? findDatabases(context, named, options)
+      : findDatabases({ ...context, options: { ...context.options, region } }, named, options).catch(() =>
+          findDatabases(context, named, options),
+        )
+  const found = await find(options.database ?? [pool ?? keyspace]).catch(async (error: unknown) => {
+    if (options.database !== undefined || pool !== undefined) throw error
+    await using connection = await connectToCluster(context, { need: 'map' }).catch(() => Promise.reject(error))
+    return await find([poolOf(connection.client, keyspace)])
+  })
+  assertDistinct(found)
+  return found
+}
+
+/** @throws MeridianError KEYSPACE_UNKNOWN; INVALID_ARGUMENT for a keyspace of the reference nodes */
+export function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): string {
+  const [range] = router.map.global.ranges.list(keyspace)
+  if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
+  if (range.pool !== undefined) return range.pool
+  throw new MeridianError('INVALID_ARGUMENT', `keyspace ${keyspace} has keys and values, and no tables`)
+}
+
 /** As an agent on this machine reaches them. Undefined if the name is that of a database instead. */
 async function urlsOfPool(
   context: CommandContext,
   pool: string,
-  { config: file, takesDatabaseName = false }: DatabaseOptions,
+  { config: file, takesDatabaseName = false }: FindOptions,
 ): Promise<(readonly [string, string])[] | undefined> {
   const { data, region } = context.options
   const folders = [...new Set([join(data, 'regions'), REGIONS, '/etc/meridian'])]

@@ -7,11 +7,9 @@ import { EXIT_CODES } from '@meridian/protocol'
 import { formatMs, MeridianError, messageOf } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
-import { connect } from '../../connection/connection.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
-import { explained, findDatabases } from '../postgres/databases.ts'
-import { poolOf } from '../schema/baseline.ts'
+import { explained, findKeyspaceDatabases } from '../postgres/databases.ts'
 import { listLines, pointLines, shownPoint } from './print.ts'
 
 export interface PointOptions {
@@ -91,18 +89,12 @@ function rethrow(error: unknown): never {
   throw explained(error)
 }
 
-/** A node pool usually has the name of its keyspace. Only otherwise does this need the control plane, which may be lost too. */
 async function addressesOf(
   context: CommandContext,
   keyspace: KeyspaceName,
   options: PointOptions,
 ): Promise<DatabaseAddress[]> {
-  const where = { ...options, statementTimeout: context.options.timeoutMs }
-  const found = await findDatabases(context, options.database ?? [keyspace], where).catch(async (error: unknown) => {
-    if (options.database !== undefined) throw error
-    await using connection = await connect(context, { need: 'map' }).catch(() => rethrow(error))
-    return await findDatabases(context, [poolOf(connection.client, keyspace)], where)
-  })
+  const found = await findKeyspaceDatabases(context, keyspace, options)
   return found.map(({ address }) => address)
 }
 

@@ -1,4 +1,3 @@
-import type { MeridianClient } from '@meridian/client'
 import { baselineOf, definitionOf, filesUpTo, readSchema } from '@meridian/postgres/migrations'
 import type { Schema } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
@@ -10,7 +9,7 @@ import type { MutationOptions } from '../../change/mutation.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { policyOf } from '../rollout/options.ts'
-import { withDatabases } from '../postgres/databases.ts'
+import { poolOf, withDatabases } from '../postgres/databases.ts'
 import type { DatabaseOptions } from '../postgres/databases.ts'
 import { migrationsIn } from './apply.ts'
 import { differenceLines, differences, problemLines } from './lines.ts'
@@ -77,13 +76,6 @@ export async function runBaseline(
   )
   if (!ok) context.exitWith(EXIT_CODES.findings)
   else if (dryRun) terminal.note(DRY_RUN_NOTE)
-}
-
-export function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): string {
-  const [range] = router.map.global.ranges.list(keyspace)
-  if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
-  if (range.pool !== undefined) return range.pool
-  throw new MeridianError('INVALID_ARGUMENT', `keyspace ${keyspace} has keys and values, and no tables`)
 }
 
 function readAll(

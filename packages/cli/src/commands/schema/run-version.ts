@@ -1,6 +1,6 @@
 import type { MeridianClient } from '@meridian/client'
 import { baselineOf } from '@meridian/postgres/migrations'
-import type { MigrationLogin, Plan } from '@meridian/postgres/migrations'
+import type { FoundSchema, MigrationLogin, Plan } from '@meridian/postgres/migrations'
 import { isMeridianError, MeridianError, operationId } from '@meridian/topology'
 import type { KeyspaceName, Version } from '@meridian/topology'
 import { persistently } from '../../change/following.ts'
@@ -50,15 +50,15 @@ export class RunVersion {
   }
 
   /** Before the first change. */
-  async begin(login: MigrationLogin, hold: () => Promise<void>): Promise<void> {
-    const { schema } = await login.read()
+  async begin(hold: () => Promise<void>, found: FoundSchema): Promise<void> {
+    const { schema } = found
     if ((await this.#refresh()).number === 0) {
-      await this.#rollOut({ version: baselineOf(schema, []), schema }, false)
+      await this.#rollOut(baselineOf(schema, []), found, false)
       await this.#refresh()
     }
     await hold()
     const version = { ...baselineOf(schema, this.#present.state.files), label: this.#label, description: RUN }
-    this.#check = (await this.#rollOut({ version, schema }, true))?.operation
+    this.#check = (await this.#rollOut(version, found, true))?.operation
   }
 
   /** Also records what an earlier run has committed before it died. @returns the new version, if there is one */
@@ -76,16 +76,16 @@ export class RunVersion {
         )
       await context.clock.sleep(POLL_EVERY_MS, context.signal)
     }
-    await this.#refresh()
-    if (!(await login.hasUnrecorded())) return undefined
-    const { schema, freezes } = await login.read()
+    const [hasUnrecorded] = await Promise.all([login.hasUnrecorded(), this.#refresh()])
+    if (!hasUnrecorded) return undefined
+    const found = await login.read()
     const version = {
-      ...baselineOf(schema, this.#present.state.files),
+      ...baselineOf(found.schema, this.#present.state.files),
       label: this.#label,
       description: `${RUN}: ${program}`,
-      freezes,
+      freezes: found.freezes,
     }
-    return (await this.#rollOut({ version, schema }, false))?.active
+    return (await this.#rollOut(version, found, false))?.active
   }
 
   get #label(): string {
@@ -97,13 +97,18 @@ export class RunVersion {
     return this.#present.state.version
   }
 
-  async #rollOut(plan: Pick<Plan, 'version' | 'schema'>, checkOnly: boolean): ReturnType<typeof rollOut> {
+  async #rollOut(
+    version: Plan['version'],
+    { schema, tablesDigest }: FoundSchema,
+    checkOnly: boolean,
+  ): ReturnType<typeof rollOut> {
     const { clock, signal, terminal } = this.#context
-    // The hint keeps transfers away.
-    const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly, hints: { run: 'true' } }
+    // `run` keeps transfers away, and puts all regions into one wave. `needsNoCheck` explains what agents do with the values.
+    const hints = { run: checkOnly ? 'hold' : 'true', ...(tablesDigest !== undefined && { tables: tablesDigest }) }
+    const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly, hints }
     for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * POLL_EVERY_MS, signal)) {
       try {
-        return await rollOut(this.#quiet, this.#present, [plan], start)
+        return await rollOut(this.#quiet, this.#present, [{ version, schema }], start)
       } catch (error) {
         if (!isMeridianError(error, 'RANGE_BUSY') || clock.nowMs() > endMs) throw error
         terminal.progress(`waits: ${error.message}`)

@@ -12,8 +12,7 @@ import { connect } from '../../connection/connection.ts'
 import { confirm } from '../../input/confirm.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext, Program } from '../../program/program.ts'
-import { loadTables, withDatabases } from '../postgres/databases.ts'
-import { poolOf } from './baseline.ts'
+import { findKeyspaceDatabases, loadTables, poolOf } from '../postgres/databases.ts'
 import { RunVersion } from './run-version.ts'
 import { environmentOf, runTool } from './tool.ts'
 
@@ -43,13 +42,12 @@ export async function runMigrationTool(
   const chosenKinds = await chosenKindsOf(keyspace, options)
   await using connection = await connect(context, { need: options.database === undefined ? 'map' : 'nothing' })
   const version = await RunVersion.open(context, connection.client, keyspace)
-  const addresses = await withDatabases(
-    context,
-    options.database ?? [poolOf(connection.client, keyspace)],
-    { ...options, statementTimeout: CONNECT_STATEMENT_MS },
-    (_, found) => Promise.resolve(found),
-  )
-  using login: MigrationLogin = await MigrationLogin.open({
+  const found = await findKeyspaceDatabases(context, keyspace, options, {
+    pool: options.database === undefined ? poolOf(connection.client, keyspace) : undefined,
+    region: connection.place.region,
+  })
+  const addresses = found.map(({ address }) => address)
+  using login = await MigrationLogin.open({
     keyspace,
     addresses,
     chosenKinds,
@@ -57,7 +55,7 @@ export async function runMigrationTool(
     rows: options.rows,
     clock,
     note: (text) => terminal.note(text),
-    beforeChanges: (hold) => version.begin(login, hold),
+    beforeChanges: (hold, before) => version.begin(hold, before),
   })
   const { members, pauseMs, defaults, isWhole, isLeadWhole } = login.databases
   const databases = members.map(({ node }) => node)

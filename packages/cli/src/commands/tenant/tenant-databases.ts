@@ -6,11 +6,12 @@ import { ownsTenant } from '@meridian/postgres/tenant-data'
 import { TenantDataServiceDefinition } from '@meridian/protocol'
 import type { LocateTenantResponse } from '@meridian/protocol'
 import { formatTenant, isMeridianError, MeridianError, messageOf, regionId } from '@meridian/topology'
+import type { KeyspaceName } from '@meridian/topology'
 import { persistently } from '../../change/following.ts'
 import { callOptions } from '../../change/range-results.ts'
 import { connectAnywhere } from '../../connection/connection.ts'
 import type { CommandContext } from '../../program/program.ts'
-import { explained, findDatabases } from '../postgres/databases.ts'
+import { explained, findKeyspaceDatabases } from '../postgres/databases.ts'
 import { tenantIn } from './tenant-path.ts'
 import type { TenantPath } from './tenant-path.ts'
 
@@ -31,7 +32,7 @@ export interface PlanOptions extends TenantDataOptions {
 type Client = Awaited<ReturnType<typeof connect>>
 
 interface LocatedTenant extends LocateTenantResponse {
-  readonly keyspace: string
+  readonly keyspace: KeyspaceName
   /** Such as `shop/42`. */
   readonly name: string
   readonly calls: MeridianClient['calls']
@@ -96,11 +97,8 @@ export async function openDatabases(
 ): Promise<TenantDatabases> {
   const databases = new Map<string, Client>()
   const unreached = new Map(located.agents.map((agent) => [agent, 'none of the given URLs reaches its database']))
-  const find = (seenBy: CommandContext): ReturnType<typeof findDatabases> =>
-    findDatabases(seenBy, options.database ?? [located.pool], { statementTimeout: 0, ...options })
-  // In the lab, only the configuration of the owner's region reaches its database without a delay.
-  const atOwner = { ...context, options: { ...context.options, region: regionId(located.owner) } }
-  for (const { agent, address } of await find(atOwner).catch(() => find(context))) {
+  const known = { pool: located.pool, region: regionId(located.owner) }
+  for (const { agent, address } of await findKeyspaceDatabases(context, located.keyspace, options, known)) {
     try {
       const db = await located.open(address)
       await readInstallation(db)

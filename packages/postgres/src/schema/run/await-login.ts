@@ -1,6 +1,7 @@
 import { MeridianError } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { SchemaContext, Version } from '../apply/target/context.ts'
+import { digestOfTables, tableDigests } from '../apply/target/drift.ts'
 import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from './record.ts'
 
 // Keeps a schema rollout in step with `meridian schema run`, whose migration login runs a migration tool's transactions
@@ -16,6 +17,22 @@ export async function awaitLogin({ db, clock, signal, note }: SchemaContext): Pr
     else if (isUndecided(await readRecord(db))) note('waits for the outcome of a migration of `schema run`')
     else return
   }
+}
+
+/**
+ * Whether the check of a version without steps may be left out. It compares this database's tables with those of all others,
+ * which takes eight round trips.
+ *
+ * @param hints those of the rollout. `run` is `hold` if it only keeps other changes away, and never becomes a version.
+ *   `tables` is the digest of the table definitions that the login has found in every database.
+ */
+export async function needsNoCheck(
+  { db }: SchemaContext,
+  { plan }: Version,
+  hints: Readonly<Partial<Record<string, string>>>,
+): Promise<boolean> {
+  if (plan.steps.length > 0 || hints['run'] === undefined) return false
+  return hints['run'] === 'hold' || hints['tables'] === digestOfTables(await tableDigests(db))
 }
 
 /**

@@ -36,7 +36,7 @@ const readAltered = (db: Database): Promise<Altered[]> =>
      from ${OWN_SEQUENCES} where seqrelid in (select relation from pg_locks where pid = pg_backend_pid() and mode = 'ShareRowExclusiveLock')`,
   )
 
-/** Does the work of {@link returnSequences} in one round trip, if the lead has altered no sequence. */
+/** Does the work of {@link returnSequences} in one round trip, if the database that was settled first has altered no sequence. */
 export async function interleaveOnly(db: Database, before: Before, offset: number): Promise<void> {
   const [[altered]] = await Promise.all([
     readAltered(db),

@@ -29,7 +29,7 @@ import { TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import type { Filter } from '../../stored/state.ts'
 import { conditionsOf } from '../../streams/steps/publications.ts'
 import { FORGET_DROPPED } from '../apply/target/hidden.ts'
-import { PUBLICATIONS } from './enter.ts'
+import { OF_APPLICATION, PUBLICATIONS } from './enter.ts'
 import type { Before } from './enter.ts'
 import { interleaveOnly, returnSequences } from './sequences.ts'
 
@@ -176,8 +176,25 @@ export async function settleLike<T>(
     read(),
     (first.altersSequences ? returnSequences : interleaveOnly)(db, before, offset),
     republish(db, before, first.installation),
+    assertSettled(db, before),
   ])
   return found
+}
+
+/** A new, attached or detached table that has no kind, or a new partition of a replicated table that has no fence. */
+const UNSETTLED = `select nspname as schema, relname as name from pg_class c join pg_namespace n on n.oid = relnamespace
+  where relkind in ('r', 'p') and relispartition::text is distinct from $1::jsonb -> c.oid::text ->> 2 and ${OF_APPLICATION}
+    and case when relispartition
+      then pg_partition_root(c.oid) in (select relation from meridian.listed_table where tenant_column is not null)
+        and not exists (select from pg_trigger where tgrelid = c.oid and tgname = '${TRUNCATE_TRIGGER}')
+      else c.oid not in (select relation from meridian.listed_table union all select relation from meridian.local_table) end
+  order by 1, 2 limit 1`
+
+/** The reused statements cover only the tables of the first database. DDL that depends on rows may have made others here. */
+async function assertSettled(db: Database, { tables }: Before): Promise<void> {
+  const [table] = await rows<QualifiedName>(db, UNSETTLED, [JSON.stringify(tables)])
+  if (table !== undefined)
+    throw refusal(table, 'it would exist in some databases only. DDL must not depend on rows that differ by region')
 }
 
 /** Awaits all pipelined queries, so that none is sent after the rollback. Throws the error that aborted the transaction. */

@@ -87,13 +87,14 @@ async function start({ schema = SCHEMA, peer = undefined as TestDatabase | undef
   const config = { nodeId: nodeId('b'), database: database.address(), peers, clock: systemClock, log: silentLogger }
   const changed = async () => void (await session.observe())
   const target = new SchemaTarget({ config, limits: { ...AGENT_LIMITS, idleMs: 1 }, session, changed })
-  const order = (stage: Order['stage'], version: Version, active: Version) =>
+  const order = (stage: Order['stage'], version: Version, active: Version, hints = {}) =>
     ({
       subject: 'schema/shop',
       stage,
       version,
       active,
       versions,
+      hints,
       running: true,
       progress: () => {},
     }) as unknown as Order
@@ -103,7 +104,8 @@ async function start({ schema = SCHEMA, peer = undefined as TestDatabase | undef
     admin,
     app,
     target,
-    check: (version: Version, active = BASELINE) => target.check(order('check', version, active), never),
+    check: (version: Version, active = BASELINE, hints = {}) =>
+      target.check(order('check', version, active, hints), never),
     expand: (version: Version, signal = never) => target.reach(order('expand', version, BASELINE), signal),
     revert: () => target.reach(order('revert', BASELINE, BASELINE), never),
     finish: (version: Version) => target.reach(order('contract', version, version), never),
@@ -244,6 +246,14 @@ describe('a database', () => {
     await expect(shop.check(versionOf(BASELINE, [ADD_COLUMN]))).rejects.toThrow('changed by hand')
     const again = versionOf(BASELINE, [], 'yes')
     await expect(shop.check(again)).rejects.toThrow('not the same as in a: notes')
+    // The agent compares with its peers unless `schema run` has found these very tables everywhere, or records nothing.
+    const digestIn = async ({ observe }: typeof shop) => (await observe()).details?.['tables']
+    const foundInOther = { run: 'true', tables: await digestIn(other) }
+    await expect(shop.check(again, BASELINE, foundInOther)).rejects.toThrow('not the same as in a: notes')
+    await shop.check(again, BASELINE, { run: 'true', tables: await digestIn(shop) })
+    await shop.check(again, BASELINE, { run: 'hold' })
+    const withSteps = versionOf(BASELINE, [ADD_COLUMN])
+    await expect(shop.check(withSteps, BASELINE, { run: 'hold' })).rejects.toThrow('changed by hand')
     await other.admin.query('create index on public.notes (body)')
     await shop.check(again)
     await shop.finish(again)

@@ -10,7 +10,7 @@ import type { PoolMember } from '../../../stored/peers.ts'
 import type { AgentLimits } from '../../../streams/plan/step.ts'
 import type { Session } from '../../../streams/session.ts'
 import type { Stalls } from '../../../streams/stall/stalls.ts'
-import { awaitLogin } from '../../run/await-login.ts'
+import { awaitLogin, needsNoCheck } from '../../run/await-login.ts'
 import { holdersSql, LOGIN_LOCKS } from '../../run/record.ts'
 import { parsePlannedVersion, PLAN_TEXT } from '../planned-version.ts'
 import { revertVersion } from './apply.ts'
@@ -71,7 +71,7 @@ export class SchemaTarget implements SubjectHandler {
       if (version.number <= order.active.number) return
       const badRow = version.plan.steps.length > 0 ? this.#options.stalls?.badRows[0] : undefined
       if (badRow !== undefined) throw new MeridianError('INVALID_ARGUMENT', badRow)
-      this.#unchecked = await preflight(context, version)
+      this.#unchecked = (await needsNoCheck(context, version, order.hints)) ? [] : await preflight(context, version)
     })
   }
 

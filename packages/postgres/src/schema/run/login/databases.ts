@@ -103,6 +103,11 @@ export async function inAll<T>(
 export class Databases implements Disposable {
   /** All databases, with the lead first. */
   readonly members: readonly [Member, ...Member[]]
+  /**
+   * The database with the shortest round trip, which answers the login's many questions about the catalog. It is the lead,
+   * unless it lacks tenants.
+   */
+  readonly nearest: Member
   readonly keyType: KeyType
   readonly pauseMs: number
   /** How long the login waits for a database that is not ready. */
@@ -115,6 +120,7 @@ export class Databases implements Disposable {
 
   private constructor(
     members: readonly [Member, ...Member[]],
+    nearest: Member,
     found: LoginSettings,
     options: DatabasesOptions,
     over: AbortController,
@@ -122,6 +128,7 @@ export class Databases implements Disposable {
     const setting = (text: string | null, fallback: number): number =>
       /^[1-9]\d{0,8}$/.test(text ?? '') ? Number(text) : fallback
     this.members = members
+    this.nearest = nearest
     this.keyType = members[0].state.keyType
     this.pauseMs = options.pauseMs ?? setting(found.pauseMs, AGENT_LIMITS.pauseMs)
     this.lockWaitMs = setting(found.waitMs, AGENT_LIMITS.lockWaitMs)
@@ -135,8 +142,16 @@ export class Databases implements Disposable {
   static async open(options: DatabasesOptions): Promise<Databases> {
     const over = new AbortController()
     try {
-      const joined = []
-      for (const address of options.addresses) joined.push(await join(address, options.keyspace, over.signal))
+      const { clock, keyspace } = options
+      const [firstAddress, ...otherAddresses] = options.addresses
+      if (firstAddress === undefined) throw new MeridianError('INVALID_ARGUMENT', 'name at least one database')
+      // The first database is locked before the others, so that of two logins that begin together, one gets all locks.
+      const first = await join(firstAddress, keyspace, over.signal)
+      const [firstMs, ...rest] = await Promise.all([
+        roundTripMs(first.control, clock),
+        ...otherAddresses.map((address) => join(address, keyspace, over.signal)),
+      ])
+      const joined = [first, ...rest]
       const nodes = joined.map(({ node }) => node).toSorted()
       const missing = joined.flatMap(({ state }) => state.filters).find(({ reader }) => !nodes.includes(reader))
       if (missing !== undefined)
@@ -146,14 +161,23 @@ export class Databases implements Disposable {
       const incompleteness = ({ state }: { state: DatabaseState }): number =>
         Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
       const fewest = Math.min(...joined.map(incompleteness))
-      const candidates = joined.filter((each) => incompleteness(each) === fewest)
-      const times = await Promise.all(candidates.map(({ control }) => roundTripMs(control, options.clock)))
-      const nearest = candidates[times.findIndex((ms) => ms <= Math.min(...times) + NEAR_MS)]
-      const [lead, ...others] = joined
-        .toSorted((a, b) => Number(b === nearest) - Number(a === nearest) || incompleteness(a) - incompleteness(b))
+      const isUnbeatable = firstMs <= NEAR_MS && incompleteness(first) === fewest
+      const otherMs = isUnbeatable ? [] : await Promise.all(rest.map(({ control }) => roundTripMs(control, clock)))
+      const times = new Map([firstMs, ...otherMs].map((ms, at) => [joined[at]?.node, ms]))
+      const nearestOf = (among: readonly Member[]): Member => {
+        const msOf = ({ node }: Member): number => times.get(node) ?? Infinity
+        const leastMs = Math.min(...among.map(msOf))
+        const found = among.find((each) => msOf(each) <= leastMs + NEAR_MS)
+        if (found === undefined) throw new Error('assertion: no database is the nearest')
+        return found
+      }
+      const all = joined
         .map((each): Member => ({ ...each, offset: nodes.indexOf(each.node) }))
-      if (lead === undefined) throw new MeridianError('INVALID_ARGUMENT', 'name at least one database')
-      return new Databases([lead, ...others], await lead.control.use(readSettings), options, over)
+        .toSorted((a, b) => incompleteness(a) - incompleteness(b))
+      const lead = nearestOf(all.filter((each) => incompleteness(each) === fewest))
+      const members = [lead, ...all.filter((each) => each !== lead)] as const
+      const nearest = nearestOf(members)
+      return new Databases(members, nearest, await lead.control.use(readSettings), options, over)
     } catch (error) {
       over.abort()
       throw error
@@ -188,11 +212,12 @@ export class Databases implements Disposable {
     const begunMs = clock.nowMs()
     for (let reported: string | undefined; ; await clock.sleep(POLL_EVERY_MS, this.#over.signal)) {
       const reasons = await this.each(async (db, member) => {
-        member.state = await observeOwn(db)
-        if (!(await readSchemaStatus(db)).hasAgent) return `the agent ${member.node} does not run`
-        const why = isUndecided(await readRecord(db))
+        const [state, { hasAgent }, record] = await Promise.all([observeOwn(db), readSchemaStatus(db), readRecord(db)])
+        member.state = state
+        if (!hasAgent) return `the agent ${member.node} does not run`
+        const why = isUndecided(record)
           ? 'has not ended an earlier migration'
-          : whyNotReady(member.state, this.members[0].state)
+          : whyNotReady(state, this.members[0].state)
         return why && `${member.node} ${why}`
       })
       const ownedCopies = this.members.flatMap(({ state }) => state.copies.filter((copy) => copy.state === 'leading'))
@@ -254,10 +279,13 @@ async function join(address: DatabaseAddress, keyspace: string, signal: AbortSig
     signal,
   )
   const name = formatAddress(address)
+  const observed = observe(db)
+  // If Meridian is not installed, both queries fail, and `readInstallation` has the better message.
+  observed.catch(() => {})
   const served = (await readInstallation(db)).keyspace
   if (served !== keyspace)
     throw new MeridianError('INVALID_ARGUMENT', `${name} serves the keyspace ${served}, not ${keyspace}`)
-  const state = await observe(db)
+  const state = await observed
   if (state.node === null) throw new MeridianError('UNAVAILABLE', `no agent has run for ${name} yet. Start it`)
   // The server may need a moment to end the sessions of the last login.
   await db

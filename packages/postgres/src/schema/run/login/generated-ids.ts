@@ -35,9 +35,12 @@ from locked where pg_sequence_last_value(seqrelid) is not null
 
 /** Finds the sequences that the transaction has used. Call it before they are restarted at each database's own next value. */
 export async function readUsedSequences(db: Database, { sequences }: Before): Promise<UsedSequence[]> {
-  await db.query(OWN_SETTINGS)
+  const [, moved] = await Promise.all([
+    db.query(OWN_SETTINGS),
+    rows<UsedSequence & { oid: string }>(db, MOVED, [JSON.stringify(sequences)]),
+  ])
   const used: UsedSequence[] = []
-  for (const { oid, tables } of await rows<UsedSequence & { oid: string }>(db, MOVED, [JSON.stringify(sequences)])) {
+  for (const { oid, tables } of moved) {
     // Another session's insert can move a sequence even while writes are refused. `currval` succeeds only if this session
     // did.
     const isOurs = await db.query(`savepoint meridian_drawn; select currval(${oid})`).then(Boolean, () => false)

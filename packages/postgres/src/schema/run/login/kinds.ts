@@ -1,4 +1,4 @@
-import { rows, value } from '../../../db/connection.ts'
+import { rows } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { formatTable, quoteTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
@@ -50,20 +50,21 @@ const named = <T extends QualifiedName>(all: readonly T[] | undefined, table: Qu
  * table that gains a tenant becomes a tenant table, if it is empty or this login has made it.
  *
  * @param made the tables that this login has made global
+ * @param hasRows asks a database that holds the global rows, which `db` may lack
  */
 export async function decideKinds(
   db: Database,
   before: Before,
   chosenKinds: ChosenKinds,
   made: ReadonlySet<string>,
+  hasRows: (table: QualifiedName) => Promise<boolean>,
 ): Promise<Decision[]> {
   const undecided = []
   for (const table of await rows<Pick<Candidate, 'schema' | 'name' | 'isNew' | 'added'>>(db, CANDIDATES, [
     JSON.stringify(before.tables),
   ])) {
     const mayChangeKind = table.isNew || made.has(quoteTable(table)) || named(chosenKinds.tables, table) !== undefined
-    if (mayChangeKind || (await value(db, `select true from ${quoteTable(table)} limit 1`)) === undefined)
-      undecided.push(table)
+    if (mayChangeKind || !(await hasRows(table))) undecided.push(table)
   }
   if (undecided.length === 0) return []
   const relations = await readRelations(db, undecided)

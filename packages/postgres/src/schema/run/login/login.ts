@@ -4,8 +4,7 @@ import type { Database } from '../../../db/connection.ts'
 import { quoteTable } from '../../../db/quoting.ts'
 import { readSchema } from '../../apply/read-schema.ts'
 import type { Schema } from '../../apply/schema.ts'
-import { differing, tableDigests } from '../../apply/target/drift.ts'
-import type { Before } from '../enter.ts'
+import { differing, digestOfTables, tableDigests } from '../../apply/target/drift.ts'
 import { LOGIN_LOCKS } from '../record.ts'
 import type { Decision } from '../settle.ts'
 import { Backfill } from './backfill.ts'
@@ -14,7 +13,7 @@ import type { DatabasesOptions } from './databases.ts'
 import { decideKinds } from './kinds.ts'
 import type { ChosenKinds } from './kinds.ts'
 import { ToolSession } from './tool-session.ts'
-import type { CommitStep, Ended } from './transaction.ts'
+import type { CommitStep, Decide, Ended } from './transaction.ts'
 
 // The core of `meridian schema run`. Logical replication carries no DDL, so a migration tool such as Django's connects to a
 // temporary endpoint, the migration login, which runs each changing transaction in every region's database while the
@@ -33,9 +32,19 @@ export interface MigrationLoginOptions extends DatabasesOptions {
    * Called before the first change. If it fails, that change fails too.
    *
    * @param hold from then on, agents keep the check of each rollout waiting, until {@link MigrationLogin.release}
+   * @param found the schema before any change
    */
-  readonly beforeChanges: (hold: () => Promise<void>) => Promise<void>
+  readonly beforeChanges: (hold: () => Promise<void>, found: FoundSchema) => Promise<void>
   readonly onStep?: (step: CommitStep) => Promise<void>
+}
+
+/** The schema that the databases have. */
+export interface FoundSchema {
+  readonly schema: Schema
+  /** The highest count of freezes (schema changes in a pause) that a database has committed. */
+  readonly freezes: number
+  /** The digest of all table definitions. Undefined unless every database has answered with the same one. */
+  readonly tablesDigest: string | undefined
 }
 
 /** The names of the database's functions and tables, by category. They decide where a statement must run. */
@@ -86,7 +95,7 @@ export class MigrationLogin implements Disposable {
   readonly #options: MigrationLoginOptions
   #firstTurn: Promise<void> | undefined
   #names: Promise<Names> | undefined
-  #begun: Promise<void> | undefined
+  #begun: Promise<unknown> | undefined
   /** Resolves when the last session that has asked for a turn has ended it. */
   #turn: Promise<void> = Promise.resolve()
 
@@ -125,12 +134,10 @@ export class MigrationLogin implements Disposable {
     this.#turn = promise
     try {
       await earlier
-      await (this.#begun ??= this.#begin())
+      // Connecting takes several round trips, so it begins early. A failure shows below, after the other checks.
+      await (this.#begun ??= Promise.all([this.#begin(), this.#connectFollowers().catch(() => {})]))
       await databases.awaitReady()
-      await inAll(databases.members.slice(1), async (member) => {
-        if (member.follower?.lost !== undefined || member.follower === undefined)
-          member.follower = await databases.connect(member)
-      })
+      await this.#connectFollowers()
     } catch (error) {
       resolve()
       throw error
@@ -151,28 +158,27 @@ export class MigrationLogin implements Disposable {
     return this.#options.onStep?.(step) ?? Promise.resolve()
   }
 
-  decide(db: Database, before: Before): Promise<Decision[]> {
+  readonly decide: Decide = (db, before, hasRows) => {
     const made = this.decisions.filter(({ kind }) => kind === 'global').map(quoteTable)
-    return decideKinds(db, before, this.#options.chosenKinds, new Set(made))
+    return decideKinds(db, before, this.#options.chosenKinds, new Set(made), hasRows)
   }
 
-  /** Reads the schema from the database that has committed the most freezes (schema changes in a pause), and that count. */
-  async read(): Promise<{ schema: Schema; freezes: number }> {
+  /** Reads the schema from a database that has committed the most freezes, and compares the tables of all. */
+  async read(): Promise<FoundSchema> {
+    const { members, nearest } = this.databases
     const results = await Promise.allSettled(
-      this.databases.members.map(({ control }) =>
-        control.use(
-          async (db) => (await rows<{ freezes: number }>(db, 'select freezes from meridian.schema'))[0]?.freezes ?? 0,
-        ),
+      members.map(({ control }) =>
+        control.use((db) => Promise.all([value<number>(db, 'select freezes from meridian.schema'), tableDigests(db)])),
       ),
     )
-    const counts = results.map((each) => (each.status === 'fulfilled' ? each.value : -1))
+    const answers = results.map((each) => (each.status === 'fulfilled' ? each.value : undefined))
+    const counts = answers.map((each) => (each === undefined ? -1 : (each[0] ?? 0)))
     const freezes = Math.max(...counts)
-    const [found] = await inAll(
-      [this.databases.members[counts.indexOf(freezes)] ?? this.databases.members[0]],
-      ({ control }) => control.use(readSchema),
-    )
+    const source = [nearest, ...members].find((each) => counts[members.indexOf(each)] === freezes) ?? nearest
+    const [found] = await inAll([source], ({ control }) => control.use(readSchema))
     if (found === undefined) throw new Error('assertion: no database was read')
-    return { schema: found.schema, freezes }
+    const digests = answers.map((each) => each && digestOfTables(each[1]))
+    return { schema: found.schema, freezes, tablesDigest: new Set(digests).size === 1 ? digests[0] : undefined }
   }
 
   /** Whether this login or an earlier one has committed a change that no schema version records yet. */
@@ -198,9 +204,27 @@ export class MigrationLogin implements Disposable {
     this.databases[Symbol.dispose]()
   }
 
+  async #connectFollowers(): Promise<void> {
+    const { databases } = this
+    await inAll(databases.members.slice(1), async (member) => {
+      if (member.follower?.lost !== undefined || member.follower === undefined)
+        member.follower = await databases.connect(member)
+    })
+  }
+
   async #begin(): Promise<void> {
     const { databases } = this
     await databases.awaitReady()
+    const found = await this.read()
+    if (found.tablesDigest === undefined) await this.#assertEqualTables()
+    const hold = async (): Promise<void> => {
+      await databases.each((db) => db.query(`select pg_advisory_lock(${LOGIN_LOCKS.changes})`))
+    }
+    await this.#options.beforeChanges(hold, found)
+  }
+
+  async #assertEqualTables(): Promise<void> {
+    const { databases } = this
     const [first = {}, ...others] = await databases.each(tableDigests)
     for (const [at, tables] of others.entries()) {
       const names = differing(first, tables)
@@ -211,8 +235,5 @@ export class MigrationLogin implements Disposable {
         `${a} and ${b} have different definitions of ${names}. \`meridian schema baseline --dry-run\` shows how`,
       )
     }
-    await this.#options.beforeChanges(async () => {
-      await databases.each((db) => db.query(`select pg_advisory_lock(${LOGIN_LOCKS.changes})`))
-    })
   }
 }

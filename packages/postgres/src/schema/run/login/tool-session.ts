@@ -98,10 +98,13 @@ export class ToolSession {
 
   static async open(login: MigrationLogin, lead: Wire, settings: ReadonlyMap<string, string>): Promise<ToolSession> {
     try {
-      const session = new ToolSession(login, lead, await lead.ask<number>('select pg_backend_pid()'))
+      const [pid, reported] = await Promise.all([
+        lead.ask<number>('select pg_backend_pid()'),
+        lead.ask<Record<string, string>>(`${settingsSql([...settings])};
+          select json_object_agg(name, current_setting(name)) from unnest('{${REPORTED.join()}}'::text[]) name`),
+      ])
+      const session = new ToolSession(login, lead, pid)
       for (const name of settings.keys()) session.#customSettings.add(name)
-      const reported = await lead.ask<Record<string, string>>(`${settingsSql([...settings])};
-        select json_object_agg(name, current_setting(name)) from unnest('{${REPORTED.join()}}'::text[]) name`)
       for (const [name, text] of Object.entries(reported)) lead.parameters.set(name, text)
       return session
     } catch (error) {
@@ -266,7 +269,7 @@ export class ToolSession {
       transaction.forget(isRollbackTo)
     // Remove Meridian's own triggers and row filters where they would make an ALTER TABLE fail. The commit restores them.
     const question = obstaclesSql(statement)
-    const obstacles = question === undefined ? null : await lead.ask<Obstacles | null>(question)
+    const obstacles = question === undefined ? null : await transaction.askCatalog<Obstacles | null>(question)
     if (obstacles !== null && removeObstaclesSql(obstacles) !== '') await transaction.run(removeObstaclesSql(obstacles))
     return transaction.answer(encode(text), statement)
   }
@@ -375,7 +378,7 @@ export class ToolSession {
     // As in PostgreSQL, a failed commit leaves no transaction open. This flag keeps `#guarded` from beginning an aborted one.
     this.#isImplicit = true
     if (transaction === undefined) await this.#lead.run(isCommit ? 'commit' : 'rollback')
-    else await (isCommit ? transaction.commit((db, before) => this.#login.decide(db, before)) : transaction.rollBack())
+    else await (isCommit ? transaction.commit(this.#login.decide) : transaction.rollBack())
     this.#reset()
     return complete(isCommit ? 'COMMIT' : 'ROLLBACK')
   }

@@ -1,6 +1,8 @@
 import { formatMs, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import { value } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { formatTable, quoteTable } from '../../../db/quoting.ts'
+import type { QualifiedName } from '../../../db/quoting.ts'
 import { newId } from '../../../stored/names.ts'
 import { differing, tableDigests } from '../../apply/target/drift.ts'
 import type { TableDigests } from '../../apply/target/drift.ts'
@@ -37,6 +39,8 @@ import type { Written } from './written.ts'
 // tool. Before the commit, each database is settled: its publications, sequences and fence (Meridian's triggers, which here
 // note each written row) are adapted to the new tables. Differing rows are patched. Then each database's record in
 // `meridian.migration` gets a journal, from which the agent that manages the database replays a missed commit.
+//
+// Every round trip prolongs the pause. The lead may be far away, so questions about the catalog go to the nearest database.
 //
 // `isWhole` means that every database holds every tenant. Otherwise a table is split if the databases hold different rows of
 // it.
@@ -80,7 +84,18 @@ export interface Ended {
   readonly expiry?: string
 }
 
-type Decide = (db: Database, before: Before) => Promise<Decision[]>
+/** Finds the kinds of the tables that the transaction has made. */
+export type Decide = (
+  db: Database,
+  before: Before,
+  hasRows: (table: QualifiedName) => Promise<boolean>,
+) => Promise<Decision[]>
+
+/** What the transaction has done in one database. */
+interface Outcome {
+  readonly written: readonly Written[]
+  readonly tables: TableDigests
+}
 
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
 
@@ -187,6 +202,17 @@ export class Transaction {
     return { answer: await answer, others }
   }
 
+  /** Runs a query that reads only the catalog, with the tool's settings, and returns its value as {@link Wire.ask} does. */
+  async askCatalog<T>(sql: string): Promise<T> {
+    try {
+      return await this.#wireOf(this.#options.databases.nearest).ask<T>(sql)
+    } catch (error) {
+      // If an earlier statement has failed in that database alone, this is the error to report.
+      await Promise.all(this.#checks)
+      throw error
+    }
+  }
+
   /** Runs our own statements in all databases. */
   async run(sql: string): Promise<void> {
     const error = errorIn(await this.send(queryOf(aside(sql)), sql))
@@ -273,38 +299,55 @@ export class Transaction {
 
   async #settle(decide: Decide): Promise<{ decisions: Decision[]; compared: Compared[] }> {
     const { databases } = this.#options
-    const { members } = databases
-    const violation = errorIn(await this.send(queryOf('set constraints all immediate'), 'COMMIT'))
+    const lead = this.#wireOf(databases.members[0])
+    const timeZone = lead.parameters.get('TimeZone') ?? 'UTC'
+    // These statements are pipelined. After a failure the later ones fail too, so the results are examined in their order.
+    const [constraints, used, settled] = await Promise.allSettled([
+      this.send(queryOf('set constraints all immediate'), 'COMMIT'),
+      databases.isWhole ? [] : lead.ask<Used[]>(USED),
+      this.#settleAll(decide),
+    ])
+    const violation = errorIn(resultOf(constraints))
     if (violation !== undefined) throw violation
     await Promise.all(this.#checks)
+    const doubts = await this.#sources.doubts((await this.#before[0]) ?? assertNever(), resultOf(used))
+    const { decisions, found } = resultOf(settled)
+    return { decisions, compared: await this.#compare(found, { ...doubts, timeZone }) }
+  }
+
+  /** Plans and settles in the nearest database, which takes many queries, and then in all others in one round trip. */
+  async #settleAll(decide: Decide): Promise<{ decisions: Decision[]; found: Outcome[] }> {
+    const { members, nearest, isLeadWhole } = this.#options.databases
     const before = await Promise.all(this.#before)
     const sequenceFloors = sequenceFloorsOf(before)
     const beforeOf = (member: Member): Before => ({
       ...(before[members.indexOf(member)] ?? assertNever()),
       sequenceFloors,
     })
-    const [lead] = members
-    const timeZone = this.#wireOf(lead).parameters.get('TimeZone') ?? 'UTC'
-    const used = databases.isWhole ? [] : await this.#wireOf(lead).ask<Used[]>(USED)
-    const usedSequences = databases.isLeadWhole
+    const usedSequences = isLeadWhole
       ? []
       : await this.#inEach(members, (db, each) => readUsedSequences(db, beforeOf(each)))
-    const { decisions, settled } = await this.#inEach([lead], async (db) => {
+    const hasRows = async (table: QualifiedName): Promise<boolean> => {
+      const [[, found] = []] = await this.#inEach([members[0]], (db) =>
+        Promise.all([db.query(OWN_SETTINGS), value(db, `select true from ${quoteTable(table)} limit 1`)]),
+      )
+      return found === true
+    }
+    const { decisions, settled } = await this.#inEach([nearest], async (db) => {
       await db.query(OWN_SETTINGS)
-      const decided = await decide(db, beforeOf(lead))
-      return { decisions: decided, settled: await settle(db, beforeOf(lead), decided, lead.offset) }
+      const decided = await decide(db, beforeOf(nearest), hasRows)
+      return { decisions: decided, settled: await settle(db, beforeOf(nearest), decided, nearest.offset) }
     }).then(([done]) => done ?? assertNever())
     const found = await this.#inEach(members, async (db, member) => {
       const read = (): Promise<[Written[], TableDigests]> =>
         Promise.all([readWritten(db, beforeOf(member)), tableDigests(db)])
-      const [written, tables] = await (member === lead
+      const [written, tables] = await (member === nearest
         ? read()
         : settleLike(db, beforeOf(member), decisions, member.offset, settled, read))
       assertOwnIds(usedSequences[members.indexOf(member)] ?? [], written)
       return { written, tables }
     })
-    const doubts = await this.#sources.doubts(beforeOf(lead), used)
-    return { decisions, compared: await this.#compare(found, { ...doubts, timeZone }) }
+    return { decisions, found }
   }
 
   async #prepare(decisions: readonly Decision[], compared: readonly Compared[]): Promise<void> {
@@ -334,7 +377,7 @@ export class Transaction {
   }
 
   async #compare(
-    found: readonly { written: readonly Written[]; tables: TableDigests }[],
+    found: readonly Outcome[],
     patchRules: Pick<Comparing, 'doubtAbout' | 'wasEqual' | 'timeZone'>,
   ): Promise<Compared[]> {
     const { databases } = this.#options
@@ -457,6 +500,11 @@ export class Transaction {
 
 const keyOf = ({ tables, targets, functions, code, isSeen, fills, usesSequences, isBlind }: Classified): string =>
   JSON.stringify([tables, targets, functions, code, isSeen, fills, usesSequences, isBlind])
+
+function resultOf<T>(result: PromiseSettledResult<T>): T {
+  if (result.status === 'rejected') throw result.reason
+  return result.value
+}
 
 function assertNever(): never {
   throw new Error('assertion: a database has no part in the transaction')

@@ -23,7 +23,7 @@ export interface Written extends QualifiedName {
   /** The columns, sorted by name, because their order may differ between databases. */
   readonly columns: readonly { readonly name: string; readonly type: string; readonly isGenerated: boolean }[]
   readonly key: readonly string[]
-  /** The rows need comparing: the table was written or rewritten, is new, or has just become replicated. */
+  /** The rows need comparing: the table was written or rewritten, or it is new or newly replicated, and not empty. */
   readonly hasRows: boolean
   /** The table has a new file, as after a rewrite or TRUNCATE, or a partition was attached. Row triggers see neither. */
   readonly isRewritten: boolean
@@ -33,6 +33,10 @@ export interface Written extends QualifiedName {
   readonly fallbacks: string | null
 }
 
+/** An SQL condition on the array `parts`. It is false if each of these tables is partitioned, or is a heap without a page. */
+const MAY_HAVE_ROWS = `exists (select from pg_class part left join pg_am on pg_am.oid = relam where part.oid = any(parts)
+  and relkind <> 'p' and (amname is distinct from 'heap' or pg_relation_size(part.oid) > 0))`
+
 /** The query for {@link Written}. A new table's `relfilenode` equals its OID until the table is rewritten. */
 const WRITTEN = `
 select c.oid::text, nspname as schema, relname as name, tenant_column as column,
@@ -40,7 +44,8 @@ select c.oid::text, nspname as schema, relname as name, tenant_column as column,
         from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped order by attname) as columns,
   array(select attname::text from pg_index join pg_attribute on attrelid = indrelid and attnum = any(indkey)
         where indrelid = c.oid and indisprimary order by 1) as key,
-  c.oid in (${lockedSql(`= 'RowExclusiveLock'`)}) or is_new or is_rewritten as "hasRows", is_rewritten as "isRewritten",
+  case when is_new then ${MAY_HAVE_ROWS} else is_rewritten or c.oid in (${lockedSql(`= 'RowExclusiveLock'`)}) end as "hasRows",
+  is_rewritten as "isRewritten",
   case when notes = counted and current_setting('track_counts')::boolean and not (is_new or is_rewritten) then notes end::float8 as notes,
   (select string_agg(distinct format('%I %s', attname, attmissingval), ',') from pg_attribute
    where attrelid = any(parts) and atthasmissing and attnum > ($1::jsonb -> attrelid::text ->> 1)::int) as fallbacks
