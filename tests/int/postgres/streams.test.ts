@@ -164,7 +164,7 @@ describe('streams', () => {
     const shown = JSON.stringify([told, rows, regions.log, servers[1]?.logs()])
       // The test's own statement.
       .replaceAll(`login password '${TEST_PASSWORD}'`, '')
-    expect(shown).toContain('select meridian.secretly(')
+    expect(shown).toContain('foreach statement in array statements loop execute statement')
     expect(shown).not.toContain(TEST_PASSWORD)
   })
 })

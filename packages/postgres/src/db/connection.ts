@@ -28,6 +28,11 @@ export interface ConnectOptions {
   readonly connectTimeoutMs?: number
   /** The server ends a statement after this time, and the client stops waiting a little later. Default: no limit. */
   readonly statementTimeoutMs?: number
+  /**
+   * How often the server checks, during a statement, whether the client is gone, and then ends the session. It has no effect on
+   * operating systems that lack `client_connection_check_interval`. Default: the server's setting.
+   */
+  readonly clientCheckMs?: number
   /** A connection for the commands of the replication protocol. */
   readonly replication?: boolean
   /** Sets nothing but the role and the search path, so the session shows what the server gives to others. */
@@ -167,9 +172,14 @@ async function openSession(
   try {
     await (binding === 'require' ? connectWithChannelBinding(client) : client.connect())
     // An older server refuses a login that names this setting.
-    if (major >= 17 && !options.plain) await client.query('set transaction_timeout = 0')
-    if (afterLogin.length > 0)
-      await client.query(afterLogin.map(([name, text]) => `set ${name} = ${quoteText(text)}`).join(';'))
+    const required = major >= 17 && !options.plain ? ['set transaction_timeout = 0'] : []
+    required.push(...afterLogin.map(([name, text]) => `set ${name} = ${quoteText(text)}`))
+    const run = async (statements: readonly string[]): Promise<void> => {
+      if (statements.length > 0) await client.query(statements.join(';'))
+    }
+    const { clientCheckMs } = options
+    if (clientCheckMs === undefined) await run(required)
+    else await run([...required, `set client_connection_check_interval = ${clientCheckMs}`]).catch(() => run(required))
     return client
   } catch (error) {
     client.connection.stream.destroy()

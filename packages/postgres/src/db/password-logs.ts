@@ -67,11 +67,15 @@ export async function seal(db: Database, text: string): Promise<string> {
   return Buffer.from(bytes.map((byte, at) => byte ^ pad.readUInt8(at))).toString('hex')
 }
 
+/** SQL for the XOR, as `bytea`, of two hex texts of equal length. It is an expression, because it must work before `install`. */
+export const xorSql = (a: string, b: string): string =>
+  `substr(varbit_send(('x' || ${a})::varbit # ('x' || ${b})::varbit), 5)`
+
 /** SQL for the original text. @param sealed SQL for a result of {@link seal}, such as `$1` */
 export const unsealed = (sealed: string): string =>
-  `convert_from(substr(varbit_send(('x' || ${sealed}::text)::varbit # ('x' || current_setting('${PAD}'))::varbit), 5), 'UTF8')`
+  `convert_from(${xorSql(`${sealed}::text`, `current_setting('${PAD}')`)}, 'UTF8')`
 
-/** Runs statements that hold passwords, in one transaction. An error has neither their text nor a detail. */
+/** Runs statements that hold passwords, in one transaction. An error has neither their text nor a detail. It needs no installation. */
 export function executeSecretly(db: Database, statements: readonly string[]): Promise<void> {
   return withoutPasswordLogs(db, async () => {
     const sealed = await seal(db, JSON.stringify(statements))

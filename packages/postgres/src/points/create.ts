@@ -68,8 +68,6 @@ async function whenReady<T>(options: PointOptions, work: (databases: Databases) 
   signal.addEventListener('abort', disconnect)
   try {
     await databases.each(async (db) => {
-      // With this setting, the server notices a kill even during a statement. Some systems lack it.
-      await db.query(`set client_connection_check_interval = '200ms'`).catch(() => {})
       if ((await readPoints(db)).some((point) => point.name === name))
         throw new MeridianError('INVALID_ARGUMENT', `the restore point ${name} exists. Choose another name`)
       if (await value<boolean>(db, `select ${HAS_ROLLOUT}, pg_advisory_lock(${LOGIN_LOCKS.changes})`))

@@ -1,8 +1,7 @@
 import type { Database } from '../db/connection.ts'
-import { waitSql } from '../schema/run/login/databases.ts'
 import type { Databases } from '../schema/run/login/databases.ts'
 import { openRecord } from '../schema/run/record.ts'
-import { PROXY_LOCKS, SHARED_LOCKS } from '../stored/fence/locks.ts'
+import { awaitProxies } from '../stored/fence/drain.ts'
 import { READ_LEASE } from '../stored/fence/read-lease.ts'
 import { pauseSql } from '../stored/pause.ts'
 import { awaitRunning } from './running.ts'
@@ -14,7 +13,7 @@ import { awaitRunning } from './running.ts'
 // So it waits in rounds. After a round in which any database had a writer left, the proxies of all databases admit the
 // transactions that they hold. That also keeps one slow transaction from stopping all tenants.
 
-/** How long a proxy gets to confirm that it has received a notification. */
+/** How long a proxy gets to confirm that it has received a notification. One that is late can cause 40001, but no wrong point. */
 const PROXY_MS_MAX = 1_000
 /** How long an open transaction gets for its first write. A longer wait would let every report prolong the pause. */
 const READERS_MS = 1_000
@@ -54,7 +53,7 @@ export async function quiesce(
     openRecord(db, id, undefined),
     // The timeout releases the record if this process is suspended.
     db.query(`set idle_session_timeout = ${Math.ceil(pauseMs)}; ${pauseSql(pauseMs)}`),
-    awaitProxies(db),
+    awaitProxies(db, PROXY_MS_MAX),
   ]
   const round = async (db: Database): Promise<string | undefined> => {
     const [, writer] = await Promise.all([Promise.all(begin(db)), awaitRunning(db, roundMs, READERS_MS)])
@@ -65,15 +64,10 @@ export async function quiesce(
     if (writer === undefined) return
     waitsFor(writer)
     roundMs = Math.min(roundMs * ROUND_GROWTH, WRITERS_MS_MAX)
-    begin = (db) => [db.query(READ_LEASE.admitSql), awaitProxies(db), db.query(`select pg_sleep(${ARRIVAL_SECONDS})`)]
+    begin = (db) => [
+      db.query(READ_LEASE.admitSql),
+      awaitProxies(db, PROXY_MS_MAX),
+      db.query(`select pg_sleep(${ARRIVAL_SECONDS})`),
+    ]
   }
-}
-
-/** Waits until the proxies have received all earlier notifications. One that misses this can cause 40001, but no wrong point. */
-async function awaitProxies(db: Database): Promise<void> {
-  const late = `select from pg_locks where ${SHARED_LOCKS} and classid = ${PROXY_LOCKS} and objid::int8 < currval('meridian.recalls')`
-  await Promise.all([
-    db.query(`select pg_notify('${READ_LEASE.channel}', 'confirm ' || nextval('meridian.recalls'))`),
-    db.query(waitSql(`not exists (${late})`, PROXY_MS_MAX)),
-  ])
 }

@@ -2,12 +2,12 @@ import { isDeepStrictEqual } from 'node:util'
 import { formatAddress } from '../db/address.ts'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { waitSql } from '../schema/run/login/databases.ts'
 import type { Member } from '../schema/run/login/databases.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import { observe } from '../stored/observe.ts'
 import { MIGRATION_PAUSES } from '../stored/sql/migration-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
+import { waitSql } from '../stored/wait-sql.ts'
 
 // Reads one database's recovery target during the pause of a restore point, and proves that the pause has outlasted it. If
 // the home resumed its writes early, for example, a new user could reach another database before that database's target.

@@ -68,7 +68,7 @@ create or replace function meridian.durable() returns text language sql volatile
   return set_config('synchronous_commit',
     case when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 then 'local' else 'on' end, true);
 
--- Runs a statement that holds a password. As a parameter it shows neither in pg_stat_activity nor in an error's context.
+-- Runs a statement that holds a password. Only agents of release 0.7.0 call it, which go on running during an upgrade.
 create or replace function meridian.secretly(statement text) returns void language plpgsql as $$
 begin
   execute statement;

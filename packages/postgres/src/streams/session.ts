@@ -56,7 +56,7 @@ export class Session {
   /** A digest of the server's start time and the file of `meridian.agent`. No restored copy has the same value. */
   readonly boot: string
   /** Opens a connection for one long task. It is closed when the signal aborts. */
-  readonly connect: (signal: AbortSignal) => Promise<Client>
+  readonly connect: (signal: AbortSignal, options?: ConnectOptions) => Promise<Client>
   /** Opens a connection for the commands of the replication protocol. It is closed when the signal aborts. */
   readonly connectForReplication: (signal: AbortSignal) => Promise<Client>
   readonly #control: Client

@@ -65,13 +65,12 @@ export async function withDatabases<T>(
     const db = await connect(place.address, {
       connectTimeoutMs: context.options.timeoutMs,
       statementTimeoutMs: options.statementTimeout,
+      clientCheckMs: 1_000,
     })
     const close = (): void => void db.end().catch(() => {})
     if (signal.aborted) close()
     signal.throwIfAborted()
     open.defer(close)
-    // So the server also ends a running statement when we go away. Some systems lack this setting.
-    await db.query(`set client_connection_check_interval = '1s'`).catch(() => {})
     databases.set(nameOf(place), db)
   }
   try {

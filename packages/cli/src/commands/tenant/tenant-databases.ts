@@ -57,12 +57,14 @@ export async function withTenant(
   const clients: Client[] = []
   const close = (): void => clients.splice(0).forEach((db) => void db.end().catch(() => {}))
   const open = async (address: DatabaseAddress): Promise<Client> => {
-    const limits = { connectTimeoutMs: context.options.timeoutMs, statementTimeoutMs: statementTimeout }
+    const limits = {
+      connectTimeoutMs: context.options.timeoutMs,
+      statementTimeoutMs: statementTimeout,
+      clientCheckMs: 1_000,
+    }
     const db = await connect(address, { ...limits, applicationName: 'meridian tenant', showsDefaults: true })
     clients.push(db)
     signal.throwIfAborted()
-    // So the server also ends a running statement when the command is killed. Some systems lack this setting.
-    await db.query(`set client_connection_check_interval = '1s'`).catch(() => {})
     if ((await findInstallation(db))?.keyspace === keyspace) return db
     throw new MeridianError(
       'INVALID_ARGUMENT',

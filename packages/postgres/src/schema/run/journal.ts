@@ -53,10 +53,8 @@ export async function connectWork(
   defaults: TransactionJournal['defaults'],
   signal: AbortSignal,
 ): Promise<Wire> {
-  const client = await connectUntil(address, { applicationName, settings: defaults, pipeline: true }, signal)
-  // Some operating systems do not support this setting.
-  await client.query(`set client_connection_check_interval = '200ms'`).catch(() => {})
-  return new Wire(client)
+  const options = { applicationName, settings: defaults, pipeline: true, clientCheckMs: 200 }
+  return new Wire(await connectUntil(address, options, signal))
 }
 
 export const settingsSql = (settings: TransactionJournal['settings']): string =>

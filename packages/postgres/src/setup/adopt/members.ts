@@ -78,13 +78,11 @@ export class Connections implements Disposable {
 
   async to(address: DatabaseAddress): Promise<Database> {
     const { connecting, signal } = this.#adoption
-    const db = await connect(address, connecting)
+    const db = await connect(address, { ...connecting, clientCheckMs: 1_000 })
     const close = (): void => void db.end().catch(() => {})
     if (signal.aborted) close()
     signal.throwIfAborted()
     this.#open.defer(close)
-    // With this setting, the server ends a running statement when the client is gone. Some operating systems do not support it.
-    await db.query(`set client_connection_check_interval = '1s'`).catch(() => {})
     return db
   }
 

@@ -85,7 +85,9 @@ describe.each(findPostgres())('check of servers and roles on PostgreSQL $major',
     const db = await loud.connect('postgres')
     await expect(reconnect(db, 'none', { address: east.address(), major: programs.major })).rejects.toThrow('not exist')
     expect(await value(db, 'show log_lock_waits')).toBe('on')
-    await waitFor('the log has the statement', () => server.logs().includes('STATEMENT:  select meridian.secretly'))
+    await waitFor('the log has the statement', () =>
+      /"none" does not exist[^]*STATEMENT: {2}do \$\$/.test(server.logs()),
+    )
     expect(server.logs().replaceAll(`login password '${TEST_PASSWORD}'`, '')).not.toContain(TEST_PASSWORD)
   })
 

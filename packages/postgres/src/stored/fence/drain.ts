@@ -3,7 +3,8 @@ import { MeridianError, waitMsOf } from '@meridian/topology'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { GID_PREFIX } from '../mixed/protocol.ts'
-import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
+import { waitSql } from '../wait-sql.ts'
+import { DRAINED_LOCKS, PROXY_LOCKS, SHARED_LOCKS } from './locks.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { READ_LEASE } from './read-lease.ts'
 import { heldLocks, writersOf } from './writers.ts'
@@ -54,11 +55,10 @@ export async function giveNotice(
   shards: readonly ShardRow[],
   { graceMs = GRACE_MS, signal }: DrainOptions,
 ): Promise<HeldLock[]> {
-  const awaitProxies = (): Promise<HeldLock[]> => awaitLocks(db, readersOf(shards), NOTICE_MS, signal)
   // A prepared transaction needs no further connection.
   const readWriters = async (): Promise<HeldLock[]> =>
     [...(await writersOf(db, fence, shards)).keys()].filter(({ pid }) => pid !== null)
-  if (shards.length === 0 || (await awaitProxies()).length === 0) return []
+  if (shards.length === 0 || (await awaitLocks(db, readersOf(shards), NOTICE_MS, signal)).length === 0) return []
   const endMs = performance.now() + graceMs
   const first = await readWriters()
   // `drain` ends overdue writers at once. A wait for them would make the caller abort each freeze.
@@ -73,10 +73,26 @@ export async function giveNotice(
     if (isLastRound) continue
     if (performance.now() >= endMs) return locksOf(first)(left)
     await db.query(READ_LEASE.admitSql)
-    await awaitConfirmations(db, (locks) => locks.filter(({ kind }) => kind === PROXY_LOCKS), ROUND_MS, signal)
+    await awaitProxies(db, ROUND_MS)
+    signal?.throwIfAborted()
     await delay(NOTICE_MS)
   }
   return []
+}
+
+/**
+ * SQL to follow SELECT or PERFORM, which asks the proxies to confirm a new number `n`. Notifications arrive in order, so a proxy that confirms this number
+ * or a higher one has received all earlier ones.
+ */
+const ASK_TO_CONFIRM = `n::integer, pg_notify('${READ_LEASE.channel}', 'confirm ' || n) from nextval('meridian.recalls') n`
+
+/**
+ * Waits until all proxies have received the earlier notifications, or `waitMs` has passed. It takes one round trip, and must
+ * run outside a transaction.
+ */
+export async function awaitProxies(db: Database, waitMs: number): Promise<void> {
+  const late = `select from pg_locks where ${SHARED_LOCKS} and classid = ${PROXY_LOCKS} and objid::int8 < currval('meridian.recalls')`
+  await db.query(waitSql(`not exists (${late})`, waitMs, `perform ${ASK_TO_CONFIRM}; commit;`))
 }
 
 const ONLY_MIXED_PREPARED = `select every(starts_with(gid, '${GID_PREFIX}')) from pg_prepared_xacts where database = current_database()`
@@ -202,25 +218,11 @@ async function recall(db: Database, shards: readonly ShardRow[], { signal }: Dra
     'release',
     shards.map(({ opening }) => opening),
   )
-  const ofReaders: LockFilter = (locks) =>
-    choose(locks).filter(({ pid }) => readers.some((reader) => reader.pid === pid))
-  await awaitConfirmations(db, ofReaders, waitMsOf(READ_LEASE.ms), signal)
-}
-
-/** Waits until the chosen proxies have received all earlier notifications, or `waitMs` has passed. */
-async function awaitConfirmations(
-  db: Database,
-  choose: LockFilter,
-  waitMs: number,
-  signal?: AbortSignal,
-): Promise<void> {
-  // Notifications arrive in order, so a proxy that confirms this number or a higher one has received the earlier ones.
-  const number = await value<number>(
-    db,
-    `select n::integer, pg_notify($1, 'confirm ' || n) from nextval('meridian.recalls') n`,
-    [READ_LEASE.channel],
-  )
-  await awaitLocks(db, (locks) => choose(locks).filter(({ key }) => key < (number ?? Infinity)), waitMs, signal)
+  // Unlike in `awaitProxies`, a proxy's report that the shards are drained also ends the wait, and so does the signal.
+  const number = (await value<number>(db, `select ${ASK_TO_CONFIRM}`)) ?? Infinity
+  const unconfirmed: LockFilter = (locks) =>
+    choose(locks).filter(({ pid, key }) => key < number && readers.some((reader) => reader.pid === pid))
+  await awaitLocks(db, unconfirmed, waitMsOf(READ_LEASE.ms), signal)
 }
 
 async function notify(db: Database, order: string, numbers: readonly number[]): Promise<void> {

@@ -1,3 +1,5 @@
+import { xorSql } from '../../db/password-logs.ts'
+
 // Protects the request of a mixed transaction (see `protocol.ts`). It passes through a session of the application, but has whole
 // rows, and the home applies it with the agent's privileges. So the origin encrypts it, and then signs it. Both use HMAC-SHA-256
 // (RFC 2104), which needs no extension, each with a key of its own that is derived from `meridian.mixed_secret`.
@@ -20,7 +22,7 @@ export const isSameSignature = (a: string, b: string): string => `sha256(${a}) =
 export const SIGNING_SQL = `
 create or replace function meridian.xor(a bytea, b bytea) returns bytea language plpgsql immutable as $$
 begin
-  return substr(varbit_send(('x' || encode(a, 'hex'))::varbit # ('x' || encode(b, 'hex'))::varbit), 5);
+  return ${xorSql(`encode(a, 'hex')`, `encode(b, 'hex')`)};
 end $$;
 
 -- The two padded keys of HMAC.

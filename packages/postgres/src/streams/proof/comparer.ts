@@ -298,12 +298,10 @@ export class Comparer {
   ): Promise<Map<StreamCopy, 'equal' | Difference>> {
     const { session } = this.#options
     const [owner, standby] = await Promise.all([
-      connectUntil(peer.address, { applicationName: 'meridian compare' }, stop.signal),
-      session.connect(stop.signal),
+      connectUntil(peer.address, { applicationName: 'meridian compare', clientCheckMs: 1_000 }, stop.signal),
+      session.connect(stop.signal, { clientCheckMs: 1_000 }),
     ])
-    // The check interval makes the server end a long query when we disconnect. Some platforms do not support it.
-    const settings = `${LOCK_WAIT}; set client_connection_check_interval = '1s'`
-    await Promise.all([owner, standby].map((db) => db.query(settings).catch(() => db.query(LOCK_WAIT))))
+    await Promise.all([owner, standby].map((db) => db.query(LOCK_WAIT)))
     const answers = new Map<StreamCopy, 'equal' | Difference>(copies.map((copy) => [copy, 'equal']))
     const isCurrent = (copy: StreamCopy): boolean => {
       if (partsNow(session.state, copy) === undefined) answers.delete(copy)

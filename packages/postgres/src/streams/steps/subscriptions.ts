@@ -2,7 +2,7 @@ import { MeridianError, messageOf } from '@meridian/topology'
 import type { DatabaseAddress } from '../../db/address.ts'
 import { passwordOf, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { seal, unsealed, withoutPasswordLogs } from '../../db/password-logs.ts'
+import { executeSecretly } from '../../db/password-logs.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
 import { MARKS } from '../../stored/names.ts'
 import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
@@ -24,10 +24,7 @@ export interface Source {
 async function withConninfo(db: Database, source: Source, statement: (conninfo: string) => string): Promise<void> {
   const password = await passwordOf(source.address)
   try {
-    const sql = statement(quoteText(conninfoOf(source.address, password, source.major)))
-    await withoutPasswordLogs(db, async () =>
-      db.query(`select meridian.secretly(${unsealed('$1')})`, [await seal(db, sql)]),
-    )
+    await executeSecretly(db, [statement(quoteText(conninfoOf(source.address, password, source.major)))])
   } catch (error) {
     // The driver's error is not attached as a cause, because it may contain the statement.
     throw new MeridianError('UNAVAILABLE', password ? messageOf(error).replaceAll(password, '***') : messageOf(error))

@@ -8,11 +8,11 @@ import { isLockTimeout, value } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { connectUntil } from '../../../db/connections.ts'
 import { minus, union } from '../../../db/key-sets.ts'
-import { quoteText } from '../../../db/quoting.ts'
 import { readInstallation } from '../../../stored/installation.ts'
 import { observe, observeOwn } from '../../../stored/observe.ts'
 import { markOf, ownMark, subscriptionOf } from '../../../stored/state-queries.ts'
 import type { DatabaseState } from '../../../stored/state.ts'
+import { waitSql } from '../../../stored/wait-sql.ts'
 import { AGENT_LIMITS } from '../../../streams/plan/step.ts'
 import { readSchemaStatus } from '../../apply/target/peer-poller.ts'
 import { tableOwner } from '../../apply/target/statements.ts'
@@ -72,15 +72,6 @@ export interface DatabasesOptions {
 /** The keys of which a database has current rows. */
 export const heldBy = ({ copies }: DatabaseState): KeyRange[] =>
   union(copies.filter(({ state }) => state === 'leading' || state === 'following'))
-
-/** SQL that polls a condition inside the server, which saves a round trip for each poll. It ends without an error after `ms`. */
-export const waitSql = (condition: string, ms: number): string =>
-  `do ${quoteText(`
-declare
-  end_ms bigint := meridian.now_ms() + ${Math.ceil(ms)};
-begin
-  while (${condition}) is not true and meridian.now_ms() < end_ms loop perform pg_sleep(0.003); end loop;
-end`)}`
 
 /**
  * Runs `work` for all members in parallel, and awaits all even after a failure, so that no connection is still in use.
@@ -275,7 +266,7 @@ async function join(address: DatabaseAddress, keyspace: string, signal: AbortSig
   const settings = { tcp_keepalives_idle: '5', tcp_keepalives_interval: '1', tcp_keepalives_count: '5' }
   const db = await connectUntil(
     address,
-    { applicationName: APPLICATION, statementTimeoutMs: ANSWER_MS_MAX, settings, pipeline: true },
+    { applicationName: APPLICATION, statementTimeoutMs: ANSWER_MS_MAX, settings, pipeline: true, clientCheckMs: 200 },
     signal,
   )
   const name = formatAddress(address)

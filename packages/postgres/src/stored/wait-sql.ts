@@ -1,0 +1,15 @@
+import { quoteText } from '../db/quoting.ts'
+
+/**
+ * SQL that polls a condition inside the server, which saves a round trip for each poll. It ends without an error after `ms`.
+ *
+ * @param first PL/pgSQL statements that run before the wait
+ */
+export const waitSql = (condition: string, ms: number, first = ''): string =>
+  `do ${quoteText(`
+declare
+  end_ms bigint := meridian.now_ms() + ${Math.ceil(ms)};
+begin
+  ${first}
+  while (${condition}) is not true and meridian.now_ms() < end_ms loop perform pg_sleep(0.003); end loop;
+end`)}`
