@@ -20,3 +20,6 @@ export const IS_REPLAYED_GLOBAL_WRITE = `current_setting('${MIXED.replayed}', tr
 export const IS_REPLAYED_TO_STAY = `current_setting('${MIXED.replayed}', true) = '${MIXED.mayStay}'`
 /** The value of `meridian.generated` once the generated values no longer fit. */
 export const TOO_MANY_GENERATED = `'too many'`
+
+/** The value of `meridian.tentative` from the moment at which the commit takes the tentative writes back. */
+export const WITHDRAWN = `'withdrawn'`

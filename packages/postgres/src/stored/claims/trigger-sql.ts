@@ -1,6 +1,7 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
 import { IS_TENTATIVE } from '../mixed/protocol.ts'
+import { RUNS_IN_EVERY_DATABASE } from '../setting-values.ts'
 import {
   CLAIM_COMPILE_SQL,
   CLAIM_TRIGGER,
@@ -81,7 +82,7 @@ declare
   new_tenant ${type};
 begin
   for i in select * from meridian.claimed_index where relation = root and (select complete from meridian.installation) order by name loop
-    if current_setting('meridian.rows', true) = 'unfenced' then
+    if ${RUNS_IN_EVERY_DATABASE} then
       perform meridian.note_unclaimed(root);
       continue;
     ${COMPILED_MARK}

@@ -1,5 +1,6 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_TENTATIVE, TENTATIVE } from '../mixed/protocol.ts'
+import { WITHDRAWN } from '../setting-values.ts'
 import { HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
 import { indexNamed } from './index-sql.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
@@ -102,7 +103,7 @@ declare
   is_merged boolean := writer is not null and (holder is not null or not is_held);
   written_by xid;
 begin
-  if current_setting('${TENTATIVE}', true) = 'withdrawn' then
+  if current_setting('${TENTATIVE}', true) = ${WITHDRAWN} then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
   end if;
   update meridian.pending_claim set new_image = wanted, old_image = case

@@ -2,6 +2,7 @@ import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from '../claims/synchronous.ts'
+import { HAS_GATE, WITHDRAWN } from '../setting-values.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
 import { FOR_OLD_HOME, HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
 import { DUPLICATES_SQL } from './duplicates-sql.ts'
@@ -149,7 +150,7 @@ declare
   body bytea;
   request bytea;
 begin
-  perform set_config('${TENTATIVE}', 'withdrawn', true);
+  perform set_config('${TENTATIVE}', ${WITHDRAWN}, true);
   if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
   if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
@@ -209,7 +210,7 @@ begin
   if new.depth is null or command > scheduled_at + 1 then return null; end if;
   delete from meridian.commit_turn where ctid = place;
   perform meridian.commit_mixed();
-  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+  if ${HAS_GATE} then perform meridian.check_gates(); end if;
   return null;
 end $$;
 do $$ begin
@@ -274,7 +275,7 @@ begin
     end if;
   end loop;
   perform meridian.name_mixed(id, document);
-  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+  if ${HAS_GATE} then perform meridian.check_gates(); end if;
 end $$;
 
 -- What the home must do with a prepared transaction: commit or rollback. NULL while its transaction here is still running.

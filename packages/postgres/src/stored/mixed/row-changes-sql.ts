@@ -1,3 +1,4 @@
+import { WITHDRAWN } from '../setting-values.ts'
 import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
 
 // Records the tentative writes of a mixed transaction (see `protocol.ts`), and applies such changes to a table: backwards at
@@ -47,7 +48,7 @@ begin
   if tg_op <> 'DELETE' then execute 'select ' || meridian.image_sql(root, '($1)') into new_image using new; end if;
   -- The fence lets no row pass between a tenant and the global rows here, so one image with a tenant means a tenant's row.
   if coalesce(old_image ->> tenant_column, new_image ->> tenant_column) is not null then return null; end if;
-  if current_setting('${TENTATIVE}') = 'withdrawn' then
+  if current_setting('${TENTATIVE}') = ${WITHDRAWN} then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write global rows in a transaction that writes a tenant';
   end if;
   if old_image is not null then insert into meridian.tentative_image values (root, old_image, -1); end if;
