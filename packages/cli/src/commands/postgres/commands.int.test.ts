@@ -292,3 +292,26 @@ it('inspect ranks the statements that would break, and says what it cannot see',
     refusedAwayFromHome: [],
   })
 })
+
+it('installs the choices of a tables file, and advises an older keyspace to exempt its UUID keys', async () => {
+  const database = await server.createDatabase(
+    'claiming',
+    `create table users (id int primary key);
+     create table "Files" (t int not null, id uuid primary key, token text unique); alter table "Files" replica identity full`,
+  )
+  const file = await tables(
+    'keyspace: shop\ncolumn: t\ntables: [Files]\nglobal: [users]\nclaims: { exempt: [Files_token_key] }',
+  )
+  expect(await postgres('install', database.url(), ...file)).toMatchObject({ exit: 0 })
+  const claims = async (...flags: string[]): Promise<string> =>
+    (await postgres('claims', database.url(), ...flags)).stdout
+  expect(await claims()).toMatch(
+    /claims are on.\n {2}"Files_pkey" is exempt: .* type uuid.*\n {2}"Files_token_key" is exempt\n$/,
+  )
+  expect(await claims('--include', '"Files_pkey"')).toMatch(/"Files_pkey" is claimed\n.* is exempt\n$/)
+
+  // An upgrade from 0.7.0 leaves this table empty.
+  await (await database.connect()).query('delete from meridian.uuid_key_rule')
+  expect(await claims('--on')).toContain(`meridian postgres claims shop --exempt '"Files_pkey"'`)
+  expect(await claims('--exempt', '"Files_pkey"')).toMatch(/"Files_pkey" is exempt\n.* is exempt\n$/)
+})
