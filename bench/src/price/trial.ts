@@ -23,9 +23,9 @@ export const FULL: Sizes = {
   loadSeconds: 3,
   turns: 3,
   writes: 15,
-  moves: 5,
+  moves: 4,
   commits: 100,
-  updates: 5,
+  updates: 9,
   migrations: 2,
 }
 export const QUICK: Sizes = {

@@ -1,7 +1,8 @@
 // Measures what a claimed unique column costs an UPDATE that does not change it.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { rows, value } from '@meridian/postgres'
+import { pathToFileURL } from 'node:url'
+import { value } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
 import { median, numbered } from '../amounts.ts'
 import type { Measured } from '../price-lines.ts'
@@ -50,8 +51,9 @@ async function createDatabase(trial: Trial, { superuser }: PlainServer, database
   await install(db, tablesFile.parse(TABLES), { keyType: 'bigint', adopt: true, claims })
   if (claims === undefined) return
   // No agent runs here. At its start, it would create the triggers and the key of the hashes, and find no values to claim.
-  for (const { statement } of await rows<{ statement: string }>(db, 'select statement from meridian.refresh_claimed()'))
-    await db.query(statement)
+  const file = pathToFileURL(join(trial.home, 'packages/postgres/src/setup/install/claims.ts'))
+  const { refreshClaimed } = (await import(file.href)) as { refreshClaimed: (db: Database) => Promise<void> }
+  await refreshClaimed(db)
   await db.query(
     `insert into meridian.claim values ('', gen_random_uuid()); update meridian.claimed_index set is_filled = true`,
   )
