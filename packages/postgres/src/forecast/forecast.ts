@@ -75,7 +75,7 @@ const NAMED_BY_PARAMETER = /(?<=^\s*prepare\s+transaction\s+)\$1/i
 const PREPARED = /^\s*prepare\s+(?!\s|transaction\s*')((?:"[^"]*")+|[^\s(]+)/i
 
 /** Meridian's schema, or one of the objects that it creates elsewhere, such as the publication of a trial. */
-const OWN_OBJECT = /\bmeridian"?\.|\bschema meridian\b|\bmeridian_check_/
+const OWN_OBJECT = /\bmeridian"?\.|\bschema meridian\b|\bmeridian_check_|^listen meridian_/
 const DDL = /^\s*(?:create|alter|drop|grant|revoke|comment|do)\b/i
 
 const UNPARSED_SHOWN_MAX = 5

@@ -75,7 +75,7 @@ export function needsOf(
 ): readonly Needed[] {
   let known = KNOWN.get(analysis)
   if (known === undefined) KNOWN.set(analysis, (known = new Map()))
-  const key = (hasTenant ? 'tenant' : '') + (bond ?? '') + regional.join()
+  const key = `${hasTenant} ${bond} ${regional.join()}`
   let needs = known.get(key)
   if (needs === undefined) known.set(key, (needs = findNeeds(analysis, { hasTenant, regional, bond })))
   return needs
