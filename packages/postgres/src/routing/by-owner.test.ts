@@ -121,22 +121,13 @@ it.each([
   })
 })
 
+// The usual situations are in `tests/int/postgres/routing-cases/`. These rows add those that depend on timing or on a move.
 describe('the decision', () => {
   const [GO, NO] = ['go-to-owner', '0A000']
   const [here, elsewhere, frozen] = [{ owner: 'here' }, { owner: 'elsewhere' }, { owner: 'frozen' }] as const
   const stays = { mayLeave: false }
 
   it.each<[keyof typeof STATEMENTS, object, string, string, string]>([
-    ['global read', {}, 'run', 'run', 'run'],
-    ['global lock', {}, 'run', 'run', 'run'],
-    ['global lock', { isAtHome: false }, 'go-home', 'go-home', 'go-home'],
-    ['global lock', { isAtHome: false, ...stays }, NO, NO, NO],
-    ['job', {}, 'run', 'run', 'run'],
-    ['job', { isAway: true }, 'go-back', 'go-back', 'go-back'],
-    ['job', { isAway: true, ...stays }, NO, NO, NO],
-    ['sign-up', {}, 'run', 'run', 'run'],
-    ['insert', here, 'run', 'run', 'run'],
-    ['insert', elsewhere, GO, GO, GO],
     ['insert', { ...elsewhere, keepsToOwned: true }, GO, GO, GO],
     ['insert', { ...elsewhere, ...stays }, 'run', 'wait', NO],
     ['insert', { ...elsewhere, regional: 'uses NOTIFY' }, NO, NO, NO],
@@ -152,21 +143,16 @@ describe('the decision', () => {
     ['open delete', { hasLatest: false, isOverdue: true }, '57P03', '57P03', NO],
     ['global delete', { isAtHome: false, mayLackGlobalRows: true }, 'go-home', 'go-home', 'go-home'],
     ['copy', { hasTenant: true }, 'run', 'run', 'run'],
-    ['xmin', elsewhere, GO, GO, GO],
-    ['xmin', {}, NO, NO, NO],
     ['materialized view', { isAtHome: false, hasTenant: true }, 'go-home', 'go-home', 'go-home'],
     ['materialized view', { isAtHome: false, ...stays }, NO, NO, NO],
     ['setval', here, NO, NO, NO],
     ['setval', { hasTenant: true }, 'run', 'run', 'run'],
-    ['dynamic SQL', {}, NO, NO, NO],
     ['dynamic SQL', { hasTenant: true }, 'run', 'wait', NO],
     ['clean-up', { hasTenant: true }, 'run', 'wait', NO],
     ['open lock', { hasTenant: true }, NO, NO, NO],
     ['insert', { owner: 'missing' }, 'run', 'wait', NO],
     ['write', frozen, GO, GO, GO],
     ['write', { ...frozen, ...stays }, 'run', 'run', 'run'],
-    ['read', here, 'run', 'run', 'run'],
-    ['read', elsewhere, 'run', GO, GO],
     ['read', { ...elsewhere, hasPolled: false }, 'run', 'wait', GO],
     ['read', { ...elsewhere, ...stays }, 'run', 'wait', NO],
     ['read', { ...elsewhere, regional: 'uses NOTIFY' }, 'run', 'wait', NO],
@@ -174,12 +160,8 @@ describe('the decision', () => {
     ['read', { ...elsewhere, hasOldSnapshot: true }, GO, GO, GO],
     ['read', { owner: 'unasked' }, 'run', 'look-up', 'look-up'],
     ['read', { owner: 'missing' }, 'run', 'wait', NO],
-    ['lock', here, 'run', 'run', 'run'],
-    ['lock', elsewhere, GO, GO, GO],
-    ['lock', { ...elsewhere, ...stays }, NO, NO, NO],
     ['lock', { owner: 'unasked' }, 'look-up', 'look-up', 'look-up'],
     ['lock', { owner: 'missing' }, 'run', 'wait', NO],
-    ['open read', {}, 'run', 'wait', NO],
     ['open read', { hasPolled: false }, 'run', 'wait', 'wait'],
     ['open read', { isOverdue: true }, 'run', '57P03', NO],
     ['open read', { isSerializable: true }, NO, NO, NO],
@@ -187,7 +169,6 @@ describe('the decision', () => {
     ['open read', { hasOldSnapshot: true, isAway: true }, NO, 'wait', NO],
     ['open write', {}, 'run', 'wait', NO],
     ['open write', { keepsToOwned: true }, 'run', 'run', 'run'],
-    ['open lock', {}, NO, NO, NO],
     ['open lock', { mayOwnAll: true }, 'wait', 'wait', 'wait'],
     ['open lock', { keepsToOwned: true }, 'run', 'run', 'run'],
     ['clean-up', { keepsToOwned: true }, 'run', 'wait', NO],
@@ -197,22 +178,12 @@ describe('the decision', () => {
   })
 
   it.each<[keyof typeof STATEMENTS, object, string]>([
-    ['open read', {}, 'forward'],
-    ['open read', { hasTenant: true }, 'forward'],
     ['open read', { completeCopy: 'late' }, 'forward'],
-    ['open read', { completeCopy: 'late', isOverdue: true }, '57P03'],
-    ['open read', stays, NO],
-    ['open read', { regional: 'uses NOTIFY' }, NO],
     ['open read', { isSerializable: true }, NO],
     ['open write', {}, 'forward'],
     ['open lock', {}, NO],
     ['dynamic SQL', { hasTenant: true }, NO],
     ['clean-up', { keepsToOwned: true }, NO],
-    ['lock', { owner: 'missing' }, 'forward'],
-    ['read', { owner: 'missing' }, 'forward'],
-    ['read', here, 'run'],
-    ['read', elsewhere, GO],
-    ['copy in a query', {}, 'run'],
   ])('%s, %j: %s if only another owner has a complete copy', (name, situation, wanted) => {
     expect(outcome(STATEMENTS[name], { copy: 'absent', completeCopy: 'current', ...situation })).toBe(wanted)
   })
