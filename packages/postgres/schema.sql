@@ -795,11 +795,16 @@ begin
   select r.refusal into refusal from meridian.mixed_request r where id = request;
   if refusal ->> 'code' = '23505' then perform meridian.retry_duplicate(); end if;
   if refusal is not null then
+    if refusal ?& '{reason, hint}' then
+      raise exception using errcode = refusal ->> 'code', detail = pg_catalog.format('Reason: %s.', refusal ->> 'reason'),
+        message = refusal ->> 'message', hint = refusal ->> 'hint';
+    end if;
     raise exception using errcode = refusal ->> 'code', message = refusal ->> 'message', schema = concat(refusal ->> 'schema'),
       hint = coalesce(refusal ->> 'hint', 'The home has refused the global rows of this transaction.'),
       table = concat(refusal ->> 'table'), constraint = concat(refusal ->> 'constraint');
   elsif vote = 'no' then
-    raise exception using errcode = '0A000', message = 'meridian: the home has refused the global rows of this transaction',
+    raise exception using errcode = '0A000', detail = 'Reason: home-refused-mixed.',
+      message = 'meridian: the home has refused the global rows of this transaction',
       hint = 'Run it under READ COMMITTED to see the reason.';
   elsif vote = 'retry' then
     perform meridian.raise_conflict('global rows');
@@ -1049,7 +1054,7 @@ begin
     raise exception using errcode = '57P03', hint = 'Nothing has committed. See: meridian status',
       message = 'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows';
   elsif answer ? 'code' then
-    if answer ->> 'reason' is not null then
+    if answer ?& '{reason, hint}' then
       raise exception using errcode = answer ->> 'code', detail = pg_catalog.format('Reason: %s.', answer ->> 'reason'),
         message = answer ->> 'message', hint = answer ->> 'hint';
     end if;
@@ -1393,8 +1398,9 @@ begin
   if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
   if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
-    raise exception using errcode = '0A000', hint = 'End it with COMMIT, or move the tenant to the home.',
-      message = 'meridian: a transaction that writes global rows or claimed unique values outside the home cannot be prepared';
+    raise exception using errcode = '0A000', detail = 'Reason: prepare-mixed.',
+      message = 'meridian: a transaction that writes global rows or claimed unique values outside the home cannot be prepared',
+      hint = 'End it with COMMIT, or move the tenant to the home.';
   end if;
   if tenant is null then
     -- The home recognizes a takeover of this database by a tenant, so a transaction that has written none borrows one.
@@ -1406,14 +1412,16 @@ begin
     'changes', changes || claims, 'referenced', meridian.global_parents(changes), 'nonce', gen_random_uuid())::text, 'UTF8');
   id := encode(substr(sha256(body), 1, 16), 'hex')::uuid;
   if length(body) > 4194304 then
-    raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
-      message = 'meridian: this transaction writes more than 4 MiB of global rows outside the home';
+    raise exception using errcode = '0A000', detail = 'Reason: mixed-too-large.',
+      message = pg_catalog.format('meridian: this transaction writes more than %s MiB of global rows outside the home', 4),
+      hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.';
   end if;
   begin
     if changes <> '[]' then perform meridian.apply_changes(changes, true); end if;
   exception when unique_violation or exclusion_violation or generated_always then
-    raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
-      message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home';
+    raise exception using errcode = '0A000', detail = 'Reason: mixed-swaps-values.',
+      message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home',
+      hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.';
   end;
   insert into meridian.mixed_decision values (id, tenant);
   perform pg_advisory_xact_lock(1296388716, hashtext(id::text));
@@ -3216,8 +3224,9 @@ begin
   -- If the BEGIN before this call had failed, the rows would commit at once.
   if current_setting('meridian.will_prepare', true) is distinct from 'on' then raise sqlstate '25P01'; end if;
   if obstacle is not null then
-    raise exception using errcode = '0A000', hint = obstacle || ' Or: Write the global rows in a transaction of their own, or move the tenant to the home.',
-      message = 'meridian: the home cannot commit global rows together with a tenant of another region';
+    raise exception using errcode = '0A000', detail = 'Reason: home-cannot-commit-mixed.',
+      message = 'meridian: the home cannot commit global rows together with a tenant of another region',
+      hint = obstacle || ' Or: Write the global rows in a transaction of their own, or move the tenant to the home.';
   end if;
   -- A write runs the table's constraints and defaults as the agent, even if it is rolled back.
   if not has_only_claims then
@@ -3468,7 +3477,8 @@ declare
   written_by xid;
 begin
   if current_setting('meridian.tentative', true) = 'withdrawn' then
-    raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
+    raise exception using errcode = '0A000', detail = 'Reason: held-cursor-writes.',
+      message = pg_catalog.format('meridian: a cursor WITH HOLD cannot write %s', 'claimed unique values outside the home');
   end if;
   update meridian.pending_claim set new_image = wanted, old_image = case
       when not is_merged then old_image - 'writers'
@@ -3525,7 +3535,8 @@ begin
   -- The fence lets no row pass between a tenant and the global rows here, so one image with a tenant means a tenant's row.
   if coalesce(old_image ->> tenant_column, new_image ->> tenant_column) is not null then return null; end if;
   if current_setting('meridian.tentative') = 'withdrawn' then
-    raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write global rows in a transaction that writes a tenant';
+    raise exception using errcode = '0A000', detail = 'Reason: held-cursor-writes.',
+      message = pg_catalog.format('meridian: a cursor WITH HOLD cannot write %s', 'global rows in a transaction that writes a tenant');
   end if;
   if old_image is not null then insert into meridian.tentative_image values (root, old_image, -1); end if;
   if new_image is not null then
@@ -3932,8 +3943,9 @@ begin
   if not current_setting('transaction_isolation') = 'serializable' then
     if exists (select from meridian.commit_turn) then return; end if;
   elsif exists (select from pg_locks where pid = pg_backend_pid() and relation = 'meridian.commit_turn'::regclass and mode = 'RowExclusiveLock') then
-    raise exception using errcode = '0A000', hint = 'Reset the settings after the commit.',
-      message = 'meridian: a SERIALIZABLE transaction cannot write claimed unique values outside the home both before and after RESET ALL';
+    raise exception using errcode = '0A000', detail = 'Reason: claims-after-reset.',
+      message = 'meridian: a SERIALIZABLE transaction cannot write claimed unique values outside the home both before and after RESET ALL',
+      hint = 'Reset the settings after the commit.';
   end if;
   insert into meridian.commit_turn values (null);
 end $$;

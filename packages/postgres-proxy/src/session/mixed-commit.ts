@@ -6,6 +6,7 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE, MIXED } from '@meridian/postgres'
 import type { MixedRefusal } from '@meridian/postgres'
+import { refusal as namedRefusal } from '@meridian/postgres/routing'
 import { messageOf } from '@meridian/topology'
 import { LoginRefused } from '../login/refusals.ts'
 import { lookUpList, tenantIn } from '../routing/facts/owners.ts'
@@ -15,11 +16,8 @@ import type { SessionContext } from './context.ts'
 import type { MixedRequest } from './global-write.ts'
 import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
 
-const GOES_ON: MixedRefusal = {
-  code: SQLSTATE.notSupported,
-  message: 'meridian: this text or procedure may go on after a commit of global rows and a tenant outside the home',
-  hint: 'Put it between BEGIN and COMMIT, and send what follows COMMIT as a query of its own.',
-}
+const { name: GOES_ON_NAME, ...GOES_ON_FIELDS } = namedRefusal('text-after-mixed-commit')
+const GOES_ON: MixedRefusal = { ...GOES_ON_FIELDS, reason: GOES_ON_NAME }
 const IS_PIPELINED: MixedRefusal = {
   code: SQLSTATE.tryAgain,
   message: 'meridian: a statement was sent behind a commit of global rows and a tenant outside the home',

@@ -5,6 +5,8 @@ import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
+import { reasonIn } from '../db/refusal-text.ts'
+import { refusal } from '../routing/reasons.ts'
 import { MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
 import type { MixedRefusal } from '../stored/mixed/protocol.ts'
 import { IS_UPGRADED_HOME } from '../stored/upgrade/old-requests.ts'
@@ -91,14 +93,20 @@ function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
   if (/^meridian: [A-Z_]+$/.test(message) || /^(?:08|57P|25006|25P02|26000)/.test(code)) throw error
   if (code === TOO_MANY_PREPARED) return OVERLOADED
   if (CONFLICTS.has(code)) return hasOnlyClaims ? CLAIM_LOCKED : LOCKED
-  if (code === UNDEFINED_FUNCTION && error.where === undefined)
-    return {
-      code: '0A000',
-      message: 'meridian: the home cannot commit global rows together with a tenant of another region',
-      hint: 'Upgrade the home.',
-    }
+  if (code === UNDEFINED_FUNCTION && error.where === undefined) {
+    const { name, ...fields } = refusal('home-cannot-commit-mixed', { remedy: 'Upgrade the home.' })
+    return { ...fields, reason: name }
+  }
   // The detail is left out, because it may show values that the application's role cannot read.
-  return { code, message, hint, schema, table, constraint }
+  return {
+    code,
+    message,
+    hint,
+    schema,
+    table,
+    constraint,
+    reason: code === '0A000' ? reasonIn(error.detail) : undefined,
+  }
 }
 
 export async function rollBackAt(db: Database, gid: string): Promise<void> {

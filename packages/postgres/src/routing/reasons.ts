@@ -227,7 +227,7 @@ export const REFUSALS = {
   },
   'text-after-mixed-commit': {
     code: '0A000',
-    when: 'A query string or procedure commits a mixed transaction outside the home, and may have further statements.',
+    when: 'More statements follow the `COMMIT` of a mixed transaction in the same query string, or the query that commits has `CALL` or `DO`.',
     message: 'meridian: this text or procedure may go on after a commit of global rows and a tenant outside the home',
     hint: 'Put it between BEGIN and COMMIT, and send what follows COMMIT as a query of its own.',
   },
@@ -379,6 +379,8 @@ export const ROUTES = {
   'uses-regional-state':
     "The transaction has left its session's database, and returns there for a local table or a notification.",
   'advisory-lock': 'The statement only takes or releases advisory locks. It runs at the home, on a second connection.',
+  'needs-latest-rows':
+    'A write under `REPEATABLE READ` needs a newer snapshot than the one from which nothing was read yet. Its transaction begins again in the same database.',
 } as const satisfies Record<string, string>
 
 /** @internal */

@@ -171,7 +171,7 @@ export function raiseSql<Name extends StoredName>(
  *
  * @param json an SQL expression for an object with `code`, `message`, `hint` and `reason`
  */
-export const raiseNamedSql = (json: string): string => `if ${json} ->> 'reason' is not null then
+export const raiseNamedSql = (json: string): string => `if ${json} ?& '{reason, hint}' then
       raise exception using errcode = ${json} ->> 'code', detail = pg_catalog.format('${reasonDetail('%s')}', ${json} ->> 'reason'),
         message = ${json} ->> 'message', hint = ${json} ->> 'hint';
     end if`

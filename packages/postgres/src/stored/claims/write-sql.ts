@@ -1,5 +1,6 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_TENTATIVE, TENTATIVE } from '../mixed/protocol.ts'
+import { raiseSql } from '../refusals.ts'
 import { WITHDRAWN } from '../setting-values.ts'
 import { HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
 import { indexNamed } from './index-sql.ts'
@@ -87,8 +88,7 @@ begin
   if not ${IS_SERIALIZABLE} then
     if exists (select from meridian.commit_turn) then return; end if;
   elsif exists (select from pg_locks where pid = pg_backend_pid() and relation = 'meridian.commit_turn'::regclass and mode = 'RowExclusiveLock') then
-    raise exception using errcode = '0A000', hint = 'Reset the settings after the commit.',
-      message = 'meridian: a SERIALIZABLE transaction cannot write claimed unique values outside the home both before and after RESET ALL';
+    ${raiseSql('claims-after-reset')};
   end if;
   insert into meridian.commit_turn values (null);
 end $$;
@@ -104,7 +104,7 @@ declare
   written_by xid;
 begin
   if current_setting('${TENTATIVE}', true) = ${WITHDRAWN} then
-    raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
+    ${raiseSql('held-cursor-writes', { rows: `'claimed unique values outside the home'` })};
   end if;
   update meridian.pending_claim set new_image = wanted, old_image = case
       when not is_merged then old_image - 'writers'

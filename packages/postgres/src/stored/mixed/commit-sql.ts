@@ -2,6 +2,7 @@ import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from '../claims/synchronous.ts'
+import { raiseNamedSql, raiseSql } from '../refusals.ts'
 import { HAS_GATE, WITHDRAWN } from '../setting-values.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
 import { FOR_OLD_HOME, HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
@@ -127,12 +128,12 @@ begin
   select r.refusal into refusal from meridian.mixed_request r where id = request;
   if refusal ->> 'code' = '23505' then perform meridian.retry_duplicate(); end if;
   if refusal is not null then
+    ${raiseNamedSql('refusal')};
     raise exception using errcode = refusal ->> 'code', message = refusal ->> 'message', schema = concat(refusal ->> 'schema'),
       hint = coalesce(refusal ->> 'hint', 'The home has refused the global rows of this transaction.'),
       table = concat(refusal ->> 'table'), constraint = concat(refusal ->> 'constraint');
   elsif vote = 'no' then
-    raise exception using errcode = '0A000', message = 'meridian: the home has refused the global rows of this transaction',
-      hint = 'Run it under READ COMMITTED to see the reason.';
+    ${raiseSql('home-refused-mixed')};
   elsif vote = 'retry' then
     perform meridian.raise_conflict('global rows');
   end if;
@@ -154,8 +155,7 @@ begin
   if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
   if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
-    raise exception using errcode = '0A000', hint = 'End it with COMMIT, or move the tenant to the home.',
-      message = 'meridian: a transaction that writes global rows or claimed unique values outside the home cannot be prepared';
+    ${raiseSql('prepare-mixed')};
   end if;
   if tenant is null then
     -- The home recognizes a takeover of this database by a tenant, so a transaction that has written none borrows one.
@@ -167,14 +167,12 @@ begin
     'changes', changes || claims, 'referenced', meridian.global_parents(changes), 'nonce', gen_random_uuid())::text, 'UTF8');
   id := ${requestIdSql('body')};
   if length(body) > ${MIXED.bytesMax} then
-    raise exception using errcode = '0A000', hint = '${SPLIT}',
-      message = 'meridian: this transaction writes more than ${MIXED.bytesMax / 1024 ** 2} MiB of global rows outside the home';
+    ${raiseSql('mixed-too-large', { size: String(MIXED.bytesMax / 1024 ** 2) })};
   end if;
   begin
     if changes <> '[]' then perform meridian.apply_changes(changes, true); end if;
   exception when unique_violation or exclusion_violation or generated_always then
-    raise exception using errcode = '0A000', hint = '${SPLIT}',
-      message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home';
+    ${raiseSql('mixed-swaps-values')};
   end;
   insert into meridian.mixed_decision values (id, tenant);
   perform pg_advisory_xact_lock(${runningLock('id')});
@@ -236,8 +234,7 @@ begin
   -- If the BEGIN before this call had failed, the rows would commit at once.
   if current_setting('meridian.will_prepare', true) is distinct from 'on' then raise sqlstate '25P01'; end if;
   if obstacle is not null then
-    raise exception using errcode = '0A000', hint = obstacle || ' Or: ${SPLIT}',
-      message = 'meridian: the home cannot commit global rows together with a tenant of another region';
+    ${raiseSql('home-cannot-commit-mixed', { remedy: `obstacle || ' Or: ${SPLIT}'` })};
   end if;
   -- A write runs the table's constraints and defaults as the agent, even if it is rolled back.
   if not has_only_claims then

@@ -46,6 +46,8 @@ export interface MixedRefusal {
   readonly code: string
   readonly message: string
   readonly hint?: string | undefined
+  /** The stable name of a refusal with SQLSTATE 0A000. */
+  readonly reason?: string | undefined
   readonly schema?: string | undefined
   readonly table?: string | undefined
   readonly constraint?: string | undefined

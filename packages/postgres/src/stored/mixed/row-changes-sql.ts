@@ -1,3 +1,4 @@
+import { raiseSql } from '../refusals.ts'
 import { WITHDRAWN } from '../setting-values.ts'
 import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
 
@@ -49,7 +50,7 @@ begin
   -- The fence lets no row pass between a tenant and the global rows here, so one image with a tenant means a tenant's row.
   if coalesce(old_image ->> tenant_column, new_image ->> tenant_column) is not null then return null; end if;
   if current_setting('${TENTATIVE}') = ${WITHDRAWN} then
-    raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write global rows in a transaction that writes a tenant';
+    ${raiseSql('held-cursor-writes', { rows: `'global rows in a transaction that writes a tenant'` })};
   end if;
   if old_image is not null then insert into meridian.tentative_image values (root, old_image, -1); end if;
   if new_image is not null then

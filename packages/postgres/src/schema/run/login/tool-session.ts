@@ -1,6 +1,7 @@
 import { codeOf, counted, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import type { RangeVar } from 'libpg-query'
 import { quoteText } from '../../../db/quoting.ts'
+import { reasonDetail } from '../../../db/refusal-text.ts'
 import { all, as } from '../../apply/statement.ts'
 import { settingsSql } from '../journal.ts'
 import type { TransactionJournal } from '../journal.ts'
@@ -63,7 +64,8 @@ function failure(error: unknown): Buffer {
   const own = isMeridianError(error) || !/^[\dA-Z]{5}$/.test(String(codeOf(error)))
   const code = own ? (SQLSTATES[String(codeOf(error))] ?? '55000') : String(codeOf(error))
   const text = `${own ? 'meridian: ' : ''}${messageOf(error).replaceAll('\0', '')}`
-  return wireMessage('E', `SERROR\0VERROR\0C${code}\0M${text}\0\0`)
+  const detail = own && code === NOT_SUPPORTED ? `D${reasonDetail('migration-statement')}\0` : ''
+  return wireMessage('E', `SERROR\0VERROR\0C${code}\0M${text}\0${detail}\0`)
 }
 
 /**
