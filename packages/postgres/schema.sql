@@ -2803,6 +2803,8 @@ end $$;
 CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
     LANGUAGE plpgsql STABLE SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET jit TO 'off'
     AS $$
 declare
   root regclass := coalesce(pg_partition_root(part), part);
@@ -3888,6 +3890,8 @@ end $_$;
 
 CREATE FUNCTION meridian.request_cipher(key bytea, id uuid, body bytea) RETURNS bytea
     LANGUAGE plpgsql STABLE
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET jit TO 'off'
     AS $$
 declare
   pads record := meridian.hmac_pads(meridian.hmac(key, 'cipher'));
@@ -4262,6 +4266,8 @@ end $$;
 CREATE FUNCTION meridian.take_pending_claims() RETURNS jsonb
     LANGUAGE plpgsql
     SET enable_seqscan TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET jit TO 'off'
     AS $$
 declare
   places tid[] := array(select entry[1] from regexp_matches(current_setting('meridian.pending_claims', true), '[(][0-9,]+[)]', 'g') entry);

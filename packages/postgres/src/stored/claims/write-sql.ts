@@ -1,5 +1,5 @@
 import type { KeyType } from '../../db/keys.ts'
-import { IS_TENTATIVE, TENTATIVE } from '../mixed/protocol.ts'
+import { IS_TENTATIVE, PLAN_ONCE, TENTATIVE } from '../mixed/protocol.ts'
 import { raiseSql } from '../refusals.ts'
 import { WITHDRAWN } from '../setting-values.ts'
 import { HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
@@ -141,7 +141,7 @@ begin
 end $$;
 
 -- Removes the pending claims of this transaction, and returns them as changes. Their order prevents deadlocks at the home.
-create or replace function meridian.take_pending_claims() returns jsonb language plpgsql set enable_seqscan = off as $$
+create or replace function meridian.take_pending_claims() returns jsonb language plpgsql set enable_seqscan = off ${PLAN_ONCE} as $$
 declare
   places tid[] := array(select entry[1] from regexp_matches(current_setting('${PENDING}', true), '[(][0-9,]+[)]', 'g') entry);
   changes jsonb;

@@ -6,7 +6,7 @@ import {
   IS_REPLAYED_TO_STAY,
   TOO_MANY_GENERATED,
 } from '../setting-values.ts'
-import { IS_RELAYED, IS_TENTATIVE, RECORD_TRIGGER } from './protocol.ts'
+import { IS_RELAYED, IS_TENTATIVE, PLAN_ONCE, RECORD_TRIGGER } from './protocol.ts'
 
 // Decides whether a database other than the home accepts a write of global rows tentatively, as part of a mixed transaction
 // (see `protocol.ts`). Otherwise the fence refuses the write, and the proxy replays the transaction at the home.
@@ -19,7 +19,7 @@ create table if not exists meridian.mixed_secret (single boolean primary key def
 -- What to do about the first thing that keeps this database from committing a mixed transaction that writes this table, or NULL.
 -- The home applies rows without triggers, so it cannot check what PostgreSQL leaves to them, except for plain foreign keys.
 create or replace function meridian.mixed_obstacle(part regclass) returns text language plpgsql stable
-  security definer set search_path = pg_catalog, pg_temp as $$
+  security definer set search_path = pg_catalog, pg_temp ${PLAN_ONCE} as $$
 declare
   root regclass := coalesce(pg_partition_root(part), part);
   -- Claims are never written tentatively (see claims/write-sql.ts), so they also work in synchronous mode, and under SERIALIZABLE.

@@ -96,3 +96,6 @@ export const HOME_NODE = `(select s.document ->> 'source' from meridian.copy c j
 export const FIXED_SETTINGS = `set search_path = pg_catalog, pg_temp set timezone = 'UTC' set datestyle = 'ISO, MDY'
   set intervalstyle = iso_8601 set extra_float_digits = 3 set bytea_output = hex set lc_monetary = 'C' set xmloption = content
   set array_nulls = on set quote_all_identifiers = off set row_security = off set jit = off`
+
+/** Function attributes for a query that PostgreSQL would plan anew at each commit, although that takes longer than running it. */
+export const PLAN_ONCE = 'set plan_cache_mode = force_generic_plan set jit = off'

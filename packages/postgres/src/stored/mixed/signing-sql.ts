@@ -1,4 +1,5 @@
 import { xorSql } from '../../db/password-logs.ts'
+import { PLAN_ONCE } from './protocol.ts'
 
 // Protects the request of a mixed transaction (see `protocol.ts`). It passes through a session of the application, but has whole
 // rows, and the home applies it with the agent's privileges. So the origin encrypts it, and then signs it. Both use HMAC-SHA-256
@@ -47,7 +48,7 @@ begin
 end $$;
 
 -- Encrypts or decrypts in counter mode: by XOR with the HMAC of the id and the number of each block.
-create or replace function meridian.request_cipher(key bytea, id uuid, body bytea) returns bytea language plpgsql stable as $$
+create or replace function meridian.request_cipher(key bytea, id uuid, body bytea) returns bytea language plpgsql stable ${PLAN_ONCE} as $$
 declare
   pads record := meridian.hmac_pads(meridian.hmac(key, 'cipher'));
   prefix bytea := pads.inner_pad || uuid_send(id);
