@@ -1,10 +1,9 @@
 import type { Clock, Logger } from '@meridian/loop'
-import { counted, getOrInsert, MeridianError, messageOf } from '@meridian/topology'
+import { counted, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { askPeer } from '../assumptions/ask-peer.ts'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { Connections, connectUntil } from '../db/connections.ts'
 import type { Outcome, Watch } from '../pulse/watch.ts'
 import { refreshClaimed, switchClaims } from '../setup/install/claims.ts'
 import { HASH_KEY } from '../stored/claims/claim-sql.ts'
@@ -28,6 +27,7 @@ const POLL_EVERY_MS = 1_000
 /** The pause as a multiple of a poll's duration, because a repair reads whole tables. */
 const REST_PER_WORK = 4
 const PEER_MS_MAX = 30_000
+const HOME_CONNECTION = { statementTimeoutMs: PEER_MS_MAX }
 /** A failure that lasts longer than this is reported in the status. */
 const PATIENCE_MS = 30_000
 
@@ -78,7 +78,6 @@ export interface ClaimKeeperOptions {
 /** The agent's job that fills and repairs claims, and reports duplicates and unprotected indexes. */
 export class ClaimKeeper {
   readonly #options: ClaimKeeperOptions
-  readonly #homes = new Map<Peer, Connections>()
   readonly #askedPeers = new Set<NodeId>()
   /** The indexes whose claims may differ from the rows. */
   readonly #due = new Set<string>()
@@ -178,9 +177,7 @@ export class ClaimKeeper {
       if (obstacle !== facts.commitObstacle) await db.query(STORE_OBSTACLE, [obstacle])
       if (this.#due.size > 0) await this.#repair(db, home, facts)
     }
-    const options = { applicationName: 'meridian peer', statementTimeoutMs: PEER_MS_MAX }
-    const open = (): Connections => new Connections(() => connectUntil(peer.address, options, signal))
-    await getOrInsert(this.#homes, peer, open).use(work, peer.silence)
+    await peer.use(HOME_CONNECTION, work, signal)
   }
 
   /** Gives a newly installed database the settings of its keyspace. Otherwise it would replicate other tables than its peers. */

@@ -1,7 +1,6 @@
 import { counted, messageOf } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { Connections, connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
 import { doubtClaimsOf } from '../stored/claims/doubts.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
@@ -15,6 +14,7 @@ const POLL_EVERY_MS = 1_000
 const RESOLVE_AFTER_MS = 1_000
 const REPORT_AFTER_MS = 5_000
 const ANSWER_MS_MAX = 5_000
+const PEER_CONNECTION = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
 
 const LEFT_BEHIND = `select gid, "ageMs" from pg_prepared_xacts, abs(date_part('epoch', now() - prepared) * 1000) "ageMs"
   where database = current_database() and starts_with(gid, '${GID_PREFIX}') and pg_has_role(owner, (
@@ -28,39 +28,30 @@ export class Resolver {
   /** Names the oldest prepared transaction that could not be ended. */
   notes: readonly string[] = []
   readonly #parts: MixedParts
-  readonly #pools = new Map<string, Connections>()
 
   constructor(parts: MixedParts) {
     this.#parts = parts
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { self, session, peers, clock, log } = this.#parts
-    const options = {
-      applicationName: 'meridian peer',
-      connectTimeoutMs: ANSWER_MS_MAX,
-      statementTimeoutMs: ANSWER_MS_MAX,
-    }
-    this.#pools.set(self, session.forSteps)
-    for (const [node, peer] of peers)
-      this.#pools.set(node, new Connections(() => connectUntil(peer.address, options, signal)))
+    const { session, clock, log } = this.#parts
     for (;;) {
       await clock.sleep(POLL_EVERY_MS, signal)
       // The agent's regular poll shows the oldest writer, so an idle database needs no further query.
       if (!session.state.writers.some(({ isHere }) => isHere)) this.notes = []
       else
-        await this.#resolveAll().catch((error: unknown) => {
+        await this.#resolveAll(signal).catch((error: unknown) => {
           signal.throwIfAborted()
           log.warn({ reason: messageOf(error) }, 'cannot read the prepared transactions')
         })
     }
   }
 
-  async #resolveAll(): Promise<void> {
+  async #resolveAll(signal: AbortSignal): Promise<void> {
     const found = await this.#parts.session.forSteps.use((db) => rows<{ gid: string; ageMs: number }>(db, LEFT_BEHIND))
     const lasting: string[] = []
     for (const { gid, ageMs } of found) {
-      const why = await this.#resolve(gid).catch(messageOf)
+      const why = await this.#resolve(gid, signal).catch(messageOf)
       if (why !== undefined && ageMs > REPORT_AFTER_MS) lasting.push(why)
     }
     this.notes = lasting
@@ -69,17 +60,18 @@ export class Resolver {
   }
 
   /** Returns why the transaction stays, or undefined if it has ended. */
-  async #resolve(gid: string): Promise<string | undefined> {
+  async #resolve(gid: string, signal: AbortSignal): Promise<string | undefined> {
     const { self, session, log } = this.#parts
     const { origin, request, tenant } = parseGid(gid)
     let isTakenOver = false
     const decision = await resolve({
       askOrigin: () =>
-        this.#ask<Decision>(origin, 'select meridian.decision_for($1, $2)', [request, gid]).then(
+        this.#ask<Decision>(origin, 'select meridian.decision_for($1, $2)', [request, gid], signal).then(
           (answer) => answer ?? 'running',
           () => 'unreachable',
         ),
-      hasOriginLostTenant: async () => (isTakenOver = tenant !== null && (await this.#isOpenOutside(origin, tenant))),
+      hasOriginLostTenant: async () =>
+        (isTakenOver = tenant !== null && (await this.#isOpenOutside(origin, tenant, signal))),
     })
     if (decision === undefined)
       return `only the database of ${origin} knows whether to commit. If it is lost for good, run at ${self}: ROLLBACK PREPARED ${quoteText(gid)}`
@@ -94,18 +86,20 @@ export class Resolver {
     return undefined
   }
 
-  async #isOpenOutside(node: string, tenant: string): Promise<boolean> {
-    const others = [...this.#pools.keys()].filter((other) => other !== node)
+  async #isOpenOutside(node: string, tenant: string, signal: AbortSignal): Promise<boolean> {
+    const others = [this.#parts.self, ...this.#parts.peers.keys()].filter((other) => other !== node)
     const tokens = await Promise.allSettled(
-      others.map((other) => this.#ask(other, 'select meridian.open_token($1)', [tenant])),
+      others.map((other) => this.#ask(other, 'select meridian.open_token($1)', [tenant], signal)),
     )
     return tokens.some((token) => token.status === 'fulfilled' && token.value !== undefined)
   }
 
-  async #ask<T>(node: string, sql: string, values: unknown[]): Promise<T | undefined> {
-    const [pool, peer] = [this.#pools.get(node), this.#parts.peers.get(node)]
-    if (pool === undefined || typeof peer?.state === 'string')
-      throw new Error(`the database of ${node} does not answer`)
-    return await pool.use((db) => value<T>(db, sql, values), peer?.silence)
+  async #ask<T>(node: string, sql: string, values: unknown[], signal: AbortSignal): Promise<T | undefined> {
+    const { self, session, peers } = this.#parts
+    const ask = (db: Database): Promise<T | undefined> => value<T>(db, sql, values)
+    if (node === self) return await session.forSteps.use(ask)
+    const peer = peers.get(node)
+    if (peer === undefined) throw new Error(`${node} is no database of this node pool`)
+    return await peer.use(PEER_CONNECTION, ask, signal)
   }
 }
