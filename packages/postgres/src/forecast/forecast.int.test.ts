@@ -41,3 +41,17 @@ it('lists what the proxy refuses for the place of its object, and not what it se
   const { refusedAfterMove } = await forecast(admin, TABLES)
   expect(refusedAfterMove.map(({ text }) => text)).toEqual(['prepare transaction ?', refused[1]])
 })
+
+it('lists an advisory lock only if the proxy cannot take it at the home, and forwards no call of meridian.owns', async () => {
+  await admin.query(`create schema meridian; create function meridian.owns(bigint) returns boolean stable return true`)
+  await admin.query('select public.pg_stat_statements_reset()')
+  const app = await database.session('postgres')
+  await app.query(`select pg_advisory_xact_lock(hashtext('job'))`)
+  await app.query(`select pg_advisory_xact_lock(hashtext(format('job:%s', 7)))`)
+  await app.query('select note from orders where meridian.owns(tenant)')
+  expect(await forecast(admin, TABLES)).toMatchObject({
+    refusedAwayFromHome: [{ text: 'select pg_advisory_xact_lock(hashtext(format(?)))' }],
+    refusedAfterRestriction: [{ text: 'select note from orders where meridian.owns(tenant)' }],
+    forwardedAfterRestriction: [],
+  })
+})

@@ -85,9 +85,10 @@ function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): N
   const { hasTenant } = circumstances
   const narrowed = hasTenant ? { ...analysis, ...analysis.bySettings } : analysis
   const alone = (placement: Placement): Outcome => tryOut(analysis, { ...circumstances, bond: undefined }, placement)
-  // A statement that the first move breaks cannot be harmed by a further change.
   const afterSplit = alone(SPLIT)
-  if (afterSplit.isRefused) return [{ need: 'one-owner', why: whyOneOwner(narrowed, afterSplit) }]
+  const ofHome = needOfHome(analysis, hasTenant, afterSplit.isRefused, alone)
+  // No later move or restriction matters to a statement that the first move breaks.
+  if (afterSplit.isRefused) return [{ need: 'one-owner', why: whyOneOwner(narrowed, afterSplit) }, ...ofHome]
 
   const needs: Needed[] = []
   const ofRows = needOfRows(narrowed, hasTenant, (placement) => tryOut(analysis, circumstances, placement))
@@ -95,13 +96,21 @@ function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): N
   if (afterMove.isRefused && (hasTenant || ofRows?.need !== 'rows-of-one-owner'))
     needs.push({ need: 'tenant-at-home', why: useIn(afterMove) ?? whyTenantAtHome(narrowed) })
   if (ofRows !== undefined) needs.push(ofRows)
+  return [...needs, ...ofHome]
+}
 
-  const outsideHome = alone({ ...SPLIT, homeAt: 'other' })
-  if (outsideHome.isRefused && (hasTenant || alone({ ...MOVED, homeAt: 'other' }).isRefused)) {
-    const why = [analysis.regional, analysis.homeOnly ?? 'writes or locks global rows'].filter(Boolean).join(', and ')
-    needs.push({ need: hasTenant ? 'owner-at-home' : 'at-home', why: useIn(outsideHome) ?? why })
-  }
-  return needs
+/** Returns the need, if any, of a statement that is refused outside the home wherever its tenant is. */
+function needOfHome(
+  { regional, homeOnly }: StatementAnalysis,
+  hasTenant: boolean,
+  needsOneOwner: boolean,
+  tryIn: (placement: Placement) => Outcome,
+): Needed[] {
+  const outcome = tryIn({ ...SPLIT, homeAt: 'other', ownsAll: needsOneOwner })
+  if (!outcome.isRefused) return []
+  if (!hasTenant && !needsOneOwner && !tryIn({ ...MOVED, homeAt: 'other' }).isRefused) return []
+  const why = [regional, homeOnly ?? 'writes or locks global rows'].filter(Boolean).join(', and ')
+  return [{ need: hasTenant ? 'owner-at-home' : 'at-home', why: useIn(outcome) ?? why }]
 }
 
 /** Returns what a statement needs once restrictions have left its database, or all databases, without some tenants. */

@@ -21,6 +21,8 @@ export interface Placement {
   readonly complete: readonly Database[]
   /** The session's tenant has led it out of its proxy's region. */
   readonly isOutsideRegion?: boolean
+  /** The session's database counts as the owner of all tenants, so that only the place of the home matters. */
+  readonly ownsAll?: boolean
 }
 
 /** The session of a statement, and what its transaction has done before. */
@@ -97,7 +99,7 @@ export function tryOut(analysis: StatementAnalysis, circumstances: Circumstances
 function fenceVerdict(
   analysis: StatementAnalysis,
   facts: Facts,
-  { tenantAt, homeAt }: Placement,
+  { tenantAt, homeAt, ownsAll }: Placement,
   database: Database,
 ): 'accepted' | 'refused' | Database {
   const { writes, locks, copyTenant } = analysis
@@ -106,7 +108,8 @@ function fenceVerdict(
     return copyTenant === undefined && mayGo(at, 'owner') ? tenantAt : 'refused'
   // `TransactionNeeds` announces a session that writes global rows in the database of its tenant.
   if (!writes.has('global') || database === homeAt || (facts.session.hasTenant && database === 'own')) return 'accepted'
-  return !writes.has('tenant') && !locks.has('tenant') && mayGo(at, 'home') ? homeAt : 'refused'
+  const holdsTenant = ownsAll !== true && (writes.has('tenant') || locks.has('tenant'))
+  return !holdsTenant && mayGo(at, 'home') ? homeAt : 'refused'
 }
 
 const [yes, no] = [(): boolean => true, (): boolean => false]
@@ -159,7 +162,7 @@ function factsOf(
     },
     database: {
       state: isComplete ? 'complete' : 'absent',
-      ownsAll: false,
+      ownsAll: placement.ownsAll === true,
       hasChecks: true,
       hasChecksForTenants: true,
       isReading: database === 'own' && placement.isOutsideRegion !== true,
