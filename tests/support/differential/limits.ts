@@ -5,7 +5,7 @@ import type { Answer } from './client.ts'
 interface Listing {
   /** Matches the SQLSTATE, the message and the hint, joined by spaces. */
   readonly error: RegExp
-  /** A file in `docs/postgres`. */
+  /** A path from `docs/postgres`. */
   readonly page: string
   /** The words with which that page lists the refusal. */
   readonly words: string
@@ -15,13 +15,13 @@ export const LIMITS = {
   'two owners': {
     error:
       /two tenants that have different owners|may own: it does not name tenants of one owner|its transaction has written or locked rows here|a tenant that is not at the home|^25001 .* too late/,
-    page: 'applications.md',
-    words: 'needs two owners',
+    page: '../reference/refusals.md',
+    words: '# two-owners',
   },
   'local table': {
     error: /^0A000 .*uses (a|the) local table/,
-    page: 'applications.md',
-    words: 'together with a local table',
+    page: '../reference/refusals.md',
+    words: '# tied-to-region',
   },
   'text after commit': {
     error: /^0A000 .*(goes on after the end of a transaction|may go on after a commit|rolls back to a savepoint from)/,
@@ -45,13 +45,13 @@ export const LIMITS = {
   },
   'old snapshot': {
     error: /^0A000 .*the snapshot of this transaction may lack rows/,
-    page: 'applications.md',
-    words: 'Under `REPEATABLE READ` it gets 0A000',
+    page: '../reference/refusals.md',
+    words: '# old-snapshot',
   },
   'no complete copy': {
     error: /^0A000 .*(keeps no copy of some tenants|the home has no copy of its tenant)/,
-    page: 'applications.md',
-    words: 'needs rows that its database lacks',
+    page: '../reference/refusals.md',
+    words: '# no-complete-copy',
   },
   'portal with a setting': {
     error: /^0A000 .*takes its tenant from a setting/,
