@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { FORECASTERS, formatCaseFile, readCaseFiles } from '../../support/routing-cases/case-file.ts'
-import type { RoutingCase, Verdict } from '../../support/routing-cases/case-file.ts'
+import type { Region, RoutingCase, Verdict } from '../../support/routing-cases/case-file.ts'
 import { CaseCluster } from '../../support/routing-cases/cluster.ts'
 import type { Observation } from '../../support/routing-cases/cluster.ts'
 import { Forecasts } from '../../support/routing-cases/forecasts.ts'
@@ -39,38 +39,37 @@ function verdictOf(observations: readonly Observation[]): Verdict {
   return observations.some(({ route }) => route === 'needs-complete-copy') ? 'forwarded' : 'runs'
 }
 
-/** Changes the placement, and waits until the proxy has noticed that. */
-async function enter({ command, outage, sign: [sql, outcome] }: Placement): Promise<void> {
-  const { regions } = cluster
+/** Waits until the proxy of `us` has noticed the placement. */
+async function awaitSign({ sign: [sql, outcome] }: Placement): Promise<void> {
+  const isNoticed = async (): Promise<boolean> => outcome.test(outcomeOf(await cluster.ask('us', sql)))
+  await cluster.regions.until('the proxy has noticed the placement', isNoticed)
+}
+
+async function enter(placement: Placement): Promise<void> {
+  const [{ regions }, { command, outage }] = [cluster, placement]
   cluster.setOutage(outage)
   if (command !== undefined) {
     await forecasts.dryRun(command)
     await regions.until(command, () => regions.command(`${command} --force`), MOVE_ABORTED)
     await regions.settled(0)
   }
-  const session = { user: 'app', tenant: undefined, proxy: 'us' } as const
-  await regions.until('the proxy has noticed the placement', async () => {
-    const [observation] = await cluster.run({ session, steps: [{ sql, outcome: undefined }] })
-    return outcome.test(outcomeOf(observation))
-  })
+  await awaitSign(placement)
 }
 
-/**
- * Whether a statement has met another placement than that of its file. On a busy machine a copy can lag without an outage, and
- * the short time limits of an outage can end the proxy's own queries. A proxy also forgets an outage that no statement meets.
- */
-function isOutOfPlacement({ route, error }: Observation, { outage }: Placement): boolean {
-  if (outage === undefined) return route === 'late-local-copy'
-  return error !== undefined && error.reason === undefined && ['57P03', '08006'].includes(error.code)
+/** Waits for those parts of a placement that can lapse between two cases. */
+async function awaitPlacement(placement: Placement, proxy: Region): Promise<void> {
+  // A proxy stops watching a database that no statement needs, and then has to notice its outage again.
+  if (placement.outage === 'region') await awaitSign(placement)
+  // A copy can lag on a busy machine. A read of all tenants returns when it is current.
+  else if (placement.outage === undefined && placement.complete.includes(proxy))
+    expect(await cluster.ask(proxy, 'SELECT count(*) FROM accounts')).toMatchObject({ error: undefined })
 }
 
 /** Runs a case, and returns it with the outcomes that it has had. */
 async function observed(given: RoutingCase, placement: Placement): Promise<RoutingCase> {
   const rehearsal = forecasts.rehearsalOf(given)
-  const observations = await cluster.regions.until(`the placement holds during: ${given.title}`, async () => {
-    const found = await cluster.run(given)
-    return !found.some((each) => isOutOfPlacement(each, placement)) && found
-  })
+  await awaitPlacement(placement, given.session.proxy)
+  const observations = await cluster.run(given)
   const steps = observations.map((observation, at) => {
     const { sql, outcome } = given.steps[at]
     const differs = observation.error === undefined && observation.result !== rehearsal.observations[at].result

@@ -19,7 +19,7 @@ import type { PostgresRegions } from '../postgres-regions.ts'
 import type { Region, RoutingCase } from './case-file.ts'
 
 const DATABASE = 'routing'
-export const TENANT_TABLES = ['teams', 'accounts', 'cards', 'members', 'events', 'mails', 'labels', 'secrets']
+export const TENANT_TABLES = ['teams', 'accounts', 'cards', 'members', 'events', 'mails', 'labels', 'quotas', 'secrets']
 export const GLOBAL_TABLES = ['people', 'ranks', 'audit']
 const ROWS = `
   insert into people values (1, 'ann', 1), (2, 'bob', 57), (3, 'cat', null);
@@ -28,6 +28,7 @@ const ROWS = `
   insert into cards values (1, 101), (57, 157);
   insert into members values (1, 1), (57, 2);
   insert into mails values (1, 1), (2, null), (57, 57);
+  insert into quotas values (57, 0), (1, 0);
   insert into secrets values (1, 'near'), (57, 'far')`
 /** Keeps the ids that `eu` generates apart from those of `us`, as interleaved sequences would. */
 const SEPARATE_IDS = `select setval(name, 1000000) from unnest('{audit_id_seq, teams_tenant_seq, events_id_seq}'::regclass[]) name`
@@ -66,6 +67,8 @@ export class CaseCluster {
   /** The proxies reach each database through one of these, by its port. */
   readonly #taps = new Map<string, TcpCutter>()
   readonly #proxies = new Map<string, Awaited<ReturnType<typeof proxyOf>>>()
+  /** The sessions of `ask`, by their proxies. */
+  readonly #sessions = new Map<object, Client>()
   #current: { readonly sql: string; region?: Region; route?: string | undefined } | undefined
 
   private constructor(stack: AsyncDisposableStack, regions: PostgresRegions, admin: Client) {
@@ -95,6 +98,17 @@ export class CaseCluster {
     this.#outage = outage
     this.regions.cutStreams('eu', outage !== undefined)
     if (outage === 'region') [...this.#taps.values()][1]?.cutAll()
+  }
+
+  /** Runs one statement in a session without a tenant, which stays open for the next call. */
+  async ask(region: Region, sql: string): Promise<Observation> {
+    const proxy = await this.#proxy(region)
+    const client = this.#sessions.get(proxy) ?? (await proxy.connect())
+    this.#sessions.set(proxy, client)
+    const observation = await this.#observe(client, sql)
+    // An error without a name may have ended the session.
+    if (observation.error !== undefined && observation.error.reason === undefined) this.#sessions.delete(proxy)
+    return observation
   }
 
   /** Runs the statements of a case in a new session. What it has not committed is rolled back. */

@@ -21,6 +21,8 @@ create table events (tenant bigint, id bigserial, what text, primary key (tenant
 create table mails (id int primary key, tenant bigint);
 alter table mails replica identity full;
 create table labels (tenant bigint, mail int references mails, primary key (tenant, mail));
+-- No case commits a change of this table, so the row of tenant 57 always comes first.
+create table quotas (tenant bigint primary key, used int);
 create table secrets (tenant bigint primary key, body text);
 alter table secrets enable row level security;
 create policy own on secrets using (tenant = current_setting('app.tenant')::bigint);
