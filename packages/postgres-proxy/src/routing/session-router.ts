@@ -115,13 +115,18 @@ export class SessionRouter implements RouterView {
     return admission
   }
 
-  /** Notes that a statement goes to the database, or that a failing stand-in does if it is refused. */
-  sent(statement: Statement, isRefused: boolean): void {
+  /**
+   * Notes that a statement goes to the database, or that a failing stand-in does if it is refused.
+   *
+   * @param isRepetition a replay sends the statement again
+   */
+  sent(statement: Statement, isRefused: boolean, isRepetition: boolean): void {
     const [{ session, settings }, admitted, pending] = [this, this.#admitted, this.#pending]
     this.#admitted = this.#pending = undefined
     const counted = admitted?.analyzed?.analysis
     const analysis = admitted?.checksRows === true ? counted : undefined
     this.#transaction.noteEnded(session, analysis, pending?.named)
+    if (!isRepetition) this.#transaction.noteProgress()
     if (analysis?.hasUnknownName === true) this.values.forgetMissing()
     if (!isRefused) {
       notePortals(this.#transaction, statement, analysis && admitted)

@@ -156,8 +156,9 @@ function whilePassing(session: SessionContext): boolean {
   // Until now the database had the former value. A refused SET counts too, so that ROLLBACK TO shows a change.
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
   const isCall = reader.type === CLIENT.functionCall
+  const isRepetition = isRepeated(session)
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
-  if (isSent && statement !== undefined) session.router.sent(statement, refusal !== undefined)
+  if (isSent && statement !== undefined) session.router.sent(statement, refusal !== undefined, isRepetition)
   if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
   if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
   if (isSent && (statement !== undefined || isCall)) session.transaction.commitRisk.sent(statement)

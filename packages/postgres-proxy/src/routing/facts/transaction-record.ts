@@ -71,8 +71,11 @@ export class TransactionRecord {
     this.onlyReads &&= onlyReads(analysis)
     this.isAcceptedHere &&= isAcceptedHere(session, analysis, named)
     this.#search?.end(named)
-    // Reads of different owners may alternate, so only the hops for one statement are limited.
-    if (this.isForwarded && !session.isReplaying) this.hops = 0
+  }
+
+  /** Notes a statement that is sent for the first time. Reads of different owners may alternate, so each has its own limit of hops. */
+  noteProgress(): void {
+    if (this.isForwarded) this.hops = 0
   }
 
   /** Notes a statement that the database will run. */
