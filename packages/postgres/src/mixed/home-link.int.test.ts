@@ -61,9 +61,10 @@ async function commit(request: Request): Promise<string> {
 
 it('commits a claim within its budget of statements and round trips', async () => {
   await commit(requestOf(randomUUID(), '57'))
-  const query = Reflect.get(pg.Client.prototype, 'query')
+  const client = pg.Client.prototype as unknown as { query: (...given: unknown[]) => Promise<unknown> }
+  const { query } = client
   let [outstanding, roundTrips] = [0, 0]
-  using queries = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (this: unknown, ...given) {
+  using queries = vi.spyOn(client, 'query').mockImplementation(function (this: unknown, ...given) {
     if (outstanding++ === 0) roundTrips++
     return Reflect.apply(query, this, given).finally(() => outstanding--)
   })
@@ -116,7 +117,7 @@ it('reports a prepared transaction that somebody else has ended by its receipt, 
     ['rollback', 'aborted'],
   ]) {
     const request = requestOf(randomUUID(), '57')
-    const gid = await prepare(request)
+    const gid = (await prepare(request)) as string
     await home.query(`${decision} prepared '${gid}'`)
     await home.query(
       `select pg_terminate_backend(pid, 10000) from pg_stat_activity where application_name = 'meridian peer'`,
