@@ -22,6 +22,9 @@ import { readClaimStates, unprotectedLines } from './states.ts'
 // can still come to differ. Example: a takeover loses the row with the slug `summit`, while the home (the database that owns
 // the global rows) keeps its claim, and so refuses that slug for ever. So each agent compares the claims of its own tenants
 // with their rows: at its start, after a change of ownership or a migration, and after a write that could not claim.
+//
+// The agent is the process that manages one database, and its peers are the databases of the other regions. To fill an index is
+// to claim the values that it had before it got claims.
 
 const POLL_EVERY_MS = 1_000
 /** The pause as a multiple of a poll's duration, because a repair reads whole tables. */
@@ -31,6 +34,7 @@ const HOME_CONNECTION = { statementTimeoutMs: PEER_MS_MAX }
 /** A failure that lasts longer than this is reported in the status. */
 const PATIENCE_MS = 30_000
 
+/** What one poll reads from the database. `../stored/claims/facts-sql.ts` has the query. */
 interface Facts {
   /** Changes with the tables, their unique indexes and the settings of claims. */
   readonly schema: string
@@ -38,12 +42,16 @@ interface Facts {
   readonly ownership: string
   /** Null if claims were never switched on or off. */
   readonly wasOn: boolean | null
+  /** The remedy for a setting that keeps this database or the home from committing claims. Null if there is none. */
   readonly commitObstacle: string | null
+  /** A migration has paused the writes. */
   readonly isPaused: boolean
   /** Whether the database owns tenants, and all of them are open under a running lease. */
   readonly isOwner: boolean
   readonly isHome: boolean
+  /** The node from which this database replicates the global rows, if any. */
   readonly home: NodeId | null
+  /** Whether this database has the key with which claimed values are hashed. The home generates it. */
   readonly hasKey: boolean
   /** The indexes that were written without their claims since the last poll. */
   readonly written: readonly string[]
@@ -54,6 +62,7 @@ interface Facts {
   readonly versions: Readonly<Record<string, string>>
 }
 
+/** Reads the {@link Facts}, and consumes the notes that writes without a claim have left. The relation 0 means any table. */
 const FACTS = `with noted as (delete from meridian.unclaimed_write returning relation)
 ${claimFactsSql('array(select name from meridian.claimed_index c where exists (select from noted n where n.relation in (0, c.relation)))')}`
 
@@ -92,6 +101,7 @@ export class ClaimKeeper {
     this.#options = options
   }
 
+  /** The warnings for `meridian status`. */
   get notes(): (string | undefined)[] {
     const { text, sinceMs = Infinity } = this.#failure ?? {}
     const isLasting = this.#options.clock.nowMs() - sinceMs > PATIENCE_MS
@@ -106,7 +116,8 @@ export class ClaimKeeper {
   readonly watch: Watch = {
     name: 'the claims',
     inputs: ['claims'],
-    // A home can begin to refuse claims only by a restart, or with the schema of 0.7.0 by synchronous mode.
+    // The poll also runs when this text changes. It shows a restart of a peer (a new boot) and a change of synchronous mode,
+    // because only a restart can make a home begin to refuse claims, or synchronous mode if it has the schema of 0.7.0.
     memory: () =>
       [...this.#options.peers.values()]
         .map(
@@ -200,6 +211,7 @@ export class ClaimKeeper {
 
   async #repair(db: Database, home: Database, { versions }: Facts): Promise<void> {
     const isInDoubt = await value<boolean>(home, IN_DOUBT)
+    // Wait until this database has replicated all that the home has committed so far.
     if (home !== db) {
       await home.query('select meridian.ask_readers()')
       if (!(await value(home, 'select meridian.await_readers($1)', [this.#options.session.state.node])))
@@ -209,6 +221,7 @@ export class ClaimKeeper {
       const repaired = await repairClaims(db, home, index)
       if (repaired.duplicates === 0) this.#duplicates.delete(index)
       else this.#duplicates.set(index, this.#duplicates.has(index) ? duplicateText(index, repaired) : undefined)
+      // An index stays due until a pass finds nothing to change and no duplicate.
       if (isInDoubt || repaired.changes + repaired.duplicates > 0) continue
       await db.query(
         `update meridian.claimed_index set is_filled = true where name = $1 and since::text = split_part($2, ' ', 1) and not is_filled`,

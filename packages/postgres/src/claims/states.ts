@@ -10,10 +10,20 @@ import {
 } from '../stored/claims/unique-index-sql.ts'
 import type { SkipCause, SkippedIndex } from '../stored/claims/unique-index-sql.ts'
 
+// Reports which unique indexes are protected across regions, for `meridian postgres claims` and `meridian status`. An index
+// sees only its own database, so two regions could both accept the slug `summit`. A claim prevents that: it is a row that
+// reserves the value, and commits in one database for all regions, the home. The agent is the process that manages a database.
+
 /** Whether claims protect a unique index in which tenants of different regions can conflict. */
 export interface ClaimState {
   readonly index: string
-  /** `filling`: the agent has yet to claim some existing values, or has found duplicates among them. */
+  /**
+   * - `claimed`: the index is protected.
+   * - `filling`: the agent has yet to claim some existing values, or has found duplicates among them.
+   * - `exempt`: the operator, or the default for uuid keys, has left it without claims.
+   * - `off`: claims are not switched on.
+   * - `unprotected`: something prevents its claims: see `reason`.
+   */
   readonly state: 'claimed' | 'filling' | 'exempt' | 'off' | 'unprotected'
   /** Why an index is `unprotected`, or `exempt` without the operator's choice. */
   readonly reason: string | null
@@ -34,6 +44,7 @@ const STATES = `select name as index, state, case when state = 'unprotected' the
 
 export const readClaimStates = (db: Database): Promise<ClaimState[]> => rows(db, STATES)
 
+/** The indexes that never get claims, such as those that include the tenant column, each with the reason. */
 export async function readSkippedIndexes(db: Database): Promise<SkippedIndex[]> {
   const sql = `select name, skipped from (${uniqueIndexesSql(LISTED_TABLES)}) u where skipped is not null order by 1`
   const found = await rows<{ name: string; skipped: SkipCause }>(db, sql)

@@ -7,7 +7,11 @@ import type { Database } from './connection.ts'
 /** The slots to reserve for an agent, and for the agents of other regions that read its database. */
 export const RESERVED_CONNECTIONS = 24
 
-/** The value for `max_prepared_transactions`: so many mixed transactions of all other regions can commit at the home at once. */
+/**
+ * The value for `max_prepared_transactions`. A transaction that writes both a tenant and global rows (such as users) may need a
+ * prepared transaction in the database that owns the global rows. This many can commit there at once, from all regions
+ * together.
+ */
 export const PREPARED_TRANSACTIONS = 64
 
 /** From PostgreSQL 16 on, members of this role may use the slots of `reserved_connections`. */

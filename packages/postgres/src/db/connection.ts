@@ -15,8 +15,8 @@ import { quoteText } from './quoting.ts'
 import { RESULT_SETTINGS } from './result-settings.ts'
 import { SESSION_SETTINGS, startupOptions } from './session-settings.ts'
 
-// Opens Meridian's own connections to PostgreSQL with fixed session settings, and wraps the driver's queries and
-// transactions.
+// Opens Meridian's own connections to PostgreSQL with fixed session settings, and wraps the driver's queries and transactions.
+// `address.typed` is set if a person has typed the address, and then has further options of libpq, as psql reads them.
 
 /** One connection. Functions that take one may run transactions on it: do not share it between concurrent calls. */
 export type Database = ClientBase
@@ -74,6 +74,7 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
     (messageOf(error) || String(codeOf(error)))
   const reasons = failures.map(reasonOf).join('; ')
   const needsPassword = /password/.test(reasons)
+  // The SQLSTATE class 28 is invalid authorization.
   const isRefused = needsPassword || failures.some((error) => String(codeOf(error)).startsWith('28'))
   const passfile =
     address.typed && `. Without these, the matching line of ${address.typed.passfile ?? '~/.pgpass'} is used`
@@ -179,6 +180,7 @@ async function openSession(
     }
     const { clientCheckMs } = options
     if (clientCheckMs === undefined) await run(required)
+    // A server whose operating system lacks this check refuses the setting, so try again without it.
     else await run([...required, `set client_connection_check_interval = ${clientCheckMs}`]).catch(() => run(required))
     return client
   } catch (error) {

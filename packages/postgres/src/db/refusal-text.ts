@@ -1,3 +1,7 @@
+// The form of a refusal: an error with which Meridian rejects a statement that it cannot run across regions. The errors and the
+// reference page `docs/reference/refusals.md` are made from the same texts. Each refusal has a stable name, which its error
+// carries in the DETAIL field, such as `Reason: tenant-change.`
+
 /**
  * The texts of one kind of error with which Meridian refuses a statement. `message` and `hint` may have placeholders, such
  * as `{table}`.

@@ -8,8 +8,9 @@ import type { QualifiedName } from './quoting.ts'
 // The format of the tables file, in which a user declares how each table is distributed across regions. Commands such as
 // `meridian postgres install` read it.
 //
-// Rows of tenants and global rows, which have no tenant, are streamed (logically replicated) and fenced: triggers refuse
-// writes outside the region that owns the row. The region that owns the global rows is the home.
+// Rows of tenants and global rows, which have no tenant, are streamed (logically replicated) and fenced: triggers refuse writes
+// outside the region that owns the row. The region that owns the global rows is the home. A claim reserves a value of a unique
+// index for one tenant in all regions.
 
 /** A table whose rows belong to tenants. Of a partitioned table, this is the root. */
 export interface ShardedTable extends QualifiedName {

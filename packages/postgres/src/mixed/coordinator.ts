@@ -17,6 +17,18 @@ import type { Request } from './requests.ts'
 import { coordinate } from './two-phase.ts'
 import type { Prepared } from './two-phase.ts'
 
+// The agent's side of the two-phase commit of mixed transactions. A mixed transaction writes a tenant in one database, its
+// origin, and also global rows (such as users), which only another database, the home, may commit. Example: one transaction in
+// eu-west creates a user and a membership in tenant 42.
+//
+// At COMMIT, the changed global rows are stored at the origin as a request, and the transaction waits. The origin's agent (the
+// process that manages that database) then runs these steps:
+// 1. It applies the request at the home, runs PREPARE TRANSACTION, and stores the result as the vote.
+// 2. It waits for the decision: whether the application's transaction has committed.
+// 3. It commits or rolls back at the home, and stores the outcome, for which the proxy waits.
+//
+// A request may also carry claims, the global rows that reserve unique values for a tenant.
+
 const RETRY_MS = 200
 /**
  * How long a request is sent again while the home is busy. A longer wait for a row lock there may be a deadlock between two
@@ -56,18 +68,19 @@ interface Failure {
 }
 
 /**
- * Commits the global rows of this database's mixed transactions at the home (see `stored/mixed/protocol.ts`). All its state is
- * in the database, so the next agent goes on where this one has stopped. It runs no query while there are no requests.
+ * Takes each request of this database to its outcome. All its state is in the database, so the next agent goes on where this
+ * one has stopped. It runs no query while there are no requests.
  */
 export class Coordinator {
   readonly #parts: MixedParts
   readonly #homes = new Map<string, HomeLink>()
-  /** The requests that were announced, and not yet read. */
+  /** The ids of the requests that NOTIFY has announced, and that have not been read yet. */
   readonly #announced = new Set<string>()
   readonly #running = new Set<string>()
   readonly #failures = new Map<string, Failure>()
   readonly #work: InterruptibleSleep
   readonly #startedMs: number
+  /** False while `meridian.mixed_request` is known to have no finished request, so that the cleanup needs no query. */
   #mayHaveRows = true
 
   constructor(parts: MixedParts) {
@@ -80,6 +93,7 @@ export class Coordinator {
     })
   }
 
+  /** The warnings for `meridian status`. */
   get notes(): string[] {
     const nowMs = this.#parts.clock.nowMs()
     const lasting = [...this.#failures.values()].filter(({ sinceMs }) => nowMs - sinceMs > REPORT_AFTER_MS)
@@ -154,6 +168,7 @@ export class Coordinator {
         // A former home that has been removed will never answer.
         if (!peers.has(home)) return 'aborted'
         const link = this.#linkTo(home, signal)
+        // A home of release 0.7.0 is not asked to free a claim that this database has not replicated yet, so a repair must.
         if (request.hasUnseenClaims && !link.hasMerged(id)) await store.askForRepair()
         return await link.finish(request, gid, decision)
       },
@@ -187,6 +202,7 @@ export class Coordinator {
       } catch (error) {
         mayBePrepared ||= codeOf(error) !== '40001'
         why = messageOf(error)
+        // A state that is a string is the error of the last poll: the home does not answer.
         if (typeof peers.get(home)?.state === 'string') break
         await clock.sleep(RETRY_MS, signal)
       }
@@ -209,7 +225,9 @@ export class Coordinator {
     for (;;) {
       const found = await store.readHome()
       if (found === undefined || (found.home === null && found.isHere)) return undefined
-      // This database follows no home while it copies the global rows again. A former home would list withdrawn rows as lost.
+      // While this database copies the global rows again, it replicates from no home, so the peers' states must show the home.
+      // A former home uses them only for claims: it would list the global rows that the transaction has written and undone here
+      // as lost in the failover.
       const states = found.wasHere && !hasOnlyClaims ? [] : [...peers.values()].map(({ state }) => state)
       const home = found.home ?? findHome(states)
       if (home !== undefined) return { home, hasSynchronous: found.hasSynchronous }
@@ -225,7 +243,10 @@ export class Coordinator {
     return getOrInsert(this.#homes, home, () => new HomeLink(self, peer, clock, signal))
   }
 
-  /** Deletes finished requests with their decisions and receipts. Those whose home does not answer stay for the next round. */
+  /**
+   * Deletes finished requests with their decision rows, and their receipts: the rows at the home that prove a commit there.
+   * Those whose home does not answer stay for the next round.
+   */
   async #cleanUp(signal: AbortSignal): Promise<void> {
     const [{ clock, peers }, local] = [this.#parts, this.#parts.session.forSteps]
     const finished = `select home, array_agg(id::text) filter (where at_ms < meridian.now_ms() - ${KEPT_MS}) as ids

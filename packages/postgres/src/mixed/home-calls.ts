@@ -13,12 +13,18 @@ import { IS_UPGRADED_HOME } from '../stored/upgrade/old-requests.ts'
 import { endPrepared, WAIT_INSIDE_REGION } from './prepared.ts'
 import type { Request } from './requests.ts'
 
-// What the agent of a mixed transaction's origin runs in the home's database. Each function takes one round trip. Many commits
-// share a connection (see `home-link.ts`), so each sends its statements together, and leaves no transaction open.
+// The statements with which the agent (the process that manages a database) runs a two-phase commit at the home. A mixed
+// transaction writes a tenant in one database, its origin, and also global rows (such as users), which only another database,
+// the home, may commit. Its changes to global rows are a request. They may include claims, the rows that reserve unique values.
+// A receipt is a row that commits at the home with a request, and so proves that commit.
+//
+// Each function takes one round trip. Many commits share a connection (see `home-link.ts`), so each sends its statements
+// together, and leaves no transaction open.
 
+/** The SQLSTATEs lock_not_available, deadlock_detected and query_canceled. */
 const CONFLICTS = new Set(['55P03', '40P01', '57014'])
 const UNDEFINED_FUNCTION = '42883'
-/** Whether the fence would let a running writer of global rows commit now. */
+/** Whether the home still has its time-limited right to write global rows. They belong to the range whose start key is empty. */
 const HAS_LEASE = `select state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()
   from meridian.shard where start_key = '' and id is not null`
 const BEFORE_COMMIT = { name: 'meridian commit', text: `select (${HAS_LEASE}) as "hasLease", (${WAIT_INSIDE_REGION})` }
@@ -86,10 +92,12 @@ export async function prepareAt(
   return failure && refusalOf(failure.reason, hasOnlyClaims)
 }
 
+/** Turns an error of the home into the error for the application. It throws the error instead if a later attempt may succeed. */
 function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
   if (!(error instanceof pg.DatabaseError)) throw error
   const { code = '', message, hint, schema, table, constraint } = error
-  // The fence's refusals are codes such as RANGE_FROZEN. The classes 25 and 26 come from the state of the connection.
+  // A home that may not write just now raises a message such as `meridian: RANGE_FROZEN`. The SQLSTATEs mean a lost connection,
+  // a shutdown, or a connection in an unusable state.
   if (/^meridian: [A-Z_]+$/.test(message) || /^(?:08|57P|25006|25P02|26000)/.test(code)) throw error
   if (code === TOO_MANY_PREPARED) return OVERLOADED
   if (CONFLICTS.has(code)) return hasOnlyClaims ? CLAIM_LOCKED : LOCKED
@@ -125,11 +133,12 @@ export async function commitAt(
   ])
   if (!hasEnded && !(await value<boolean>(db, 'select true from meridian.mixed_receipt where id = $1', [request])))
     return 'aborted'
-  // No trigger fences COMMIT PREPARED. Another region may have taken the global rows over without these.
+  // No trigger can refuse COMMIT PREPARED. If the home's lease had ended, another region may have become the home without these
+  // rows.
   return before.rows[0]?.hasLease === true ? 'committed' : 'unsure'
 }
 
-/** Who must have the home's commits: only the origin, or also all regions with sessions. */
+/** Who must have replicated the home's commits: only the origin, or also all regions that have sessions of applications. */
 export type Readers = 'origin' | 'all'
 
 /** Returns whether the readers have got all earlier commits in time. This can take seconds, so it needs a connection of its own. */

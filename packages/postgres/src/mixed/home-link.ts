@@ -22,18 +22,22 @@ import { findPrepared, newGid } from './prepared.ts'
 import type { Request } from './requests.ts'
 import type { Decision } from './two-phase.ts'
 
-// Carries any number of commits to the home over a few connections. Example: 64 sessions in eu-west each insert a unique value.
-// With a connection for each, the home would run out of connections. With a queue for few connections, each commit would wait
-// for the round trips of the others. So commits share pipelined connections, called lanes, and each has its own transaction.
+// Carries any number of two-phase commits from one database, the origin, to the home (the one database that writes global rows,
+// which belong to no tenant). A request has the global rows that one transaction of the origin has changed, including claims,
+// which reserve unique values.
+//
+// Example: 64 sessions in eu-west each insert a unique value. With a connection for each, the home would run out of
+// connections. With a queue for few connections, each commit would wait for the round trips of the others. So commits share
+// pipelined connections, called lanes, and each has its own transaction.
 //
 // Whatever waits in a lane holds up the commits behind it. So a request gives up at once if its rows are locked, and is sent
 // again. The wait for replication uses other connections.
 
 /** The home flushes its WAL twice for each commit, and only separate connections can do that at the same time. */
 const LANES_MAX = 4
-/** Another lane is opened when each has so much weight. */
+/** Another lane is opened when even the least loaded one has more than this weight, a measure of its outstanding work. */
 const BUSY_WEIGHT = 8
-/** A request weighs one for each such part of its document, because the home's work grows with it. */
+/** A request weighs one for each so many characters of its JSON, because the home's work grows with its size. */
 const CHARACTERS_PER_WEIGHT = 1_000
 /** How long a request of weight one may hold up its lane by waiting for a lock. */
 const LOCK_MS_PER_WEIGHT = 2
@@ -43,14 +47,14 @@ const OWN_WAITS_MAX = 6
 /** How long a commit waits for one of the home's `max_prepared_transactions`. */
 const PLACE_MS_MAX = 2_000
 const TRIP_SAMPLES = 16
-/** Waiting transactions never sleep longer than this for a round trip. */
+/** The cap on `tripMs`. A transaction at the origin sleeps for `tripMs` before it begins to poll for the home's answer. */
 const TRIP_MS_MAX = 400
 /** After these errors, a connection is read-only, inside a failed transaction, or without its prepared statements. */
 const BROKEN = new Set<unknown>(['25006', '25P02', '26000'])
 
 interface Lane {
   readonly db: Client
-  /** That of the calls whose answers are outstanding. */
+  /** The total weight of the calls whose answers are outstanding. */
   weight: number
 }
 
@@ -61,9 +65,10 @@ export class HomeLink {
   readonly #clock: Clock
   readonly #signal: AbortSignal
   readonly #pool: Connections
+  /** A request needs a place for each prepared transaction, so that this origin stays within `max_prepared_transactions`. */
   readonly #places: Places
   readonly #lanes = new Set<Lane>()
-  /** The running requests that a home with `merge_claim` has prepared. */
+  /** The ids of the running requests for which {@link hasMerged} is true. */
   readonly #merged = new Set<string>()
   readonly #tripsMs: number[] = []
   readonly #awaitTogether: Readonly<Record<Readers, () => Promise<boolean>>>
@@ -130,14 +135,18 @@ export class HomeLink {
     }
   }
 
-  /** Whether the home is known to have merged the claims of this prepared request. One of release 0.7.0 compares their stamps. */
+  /**
+   * Whether the home is known to have merged the claims of this prepared request: to have applied them even if the origin's
+   * replica of them was outdated. A home of release 0.7.0 cannot do that.
+   */
   hasMerged(id: string): boolean {
     return this.#merged.has(id)
   }
 
   /**
-   * Ends the prepared transaction. After a commit of the application's rows, it waits until the origin and all regions with
-   * sessions have them. No application reads claims. So at most the origin needs those, and a delay causes no warning.
+   * Commits or rolls back the prepared transaction. After a commit of the application's rows, it waits until the origin and all
+   * regions with sessions have replicated them. No application reads claims. So for those it waits at most for the origin, and
+   * reports `replicated` even if that wait times out.
    */
   async finish(request: Request, gid: string, decision: Decision): Promise<Exclude<MixedOutcome, 'lost'>> {
     const { id, hasOnlyClaims, isMerged } = request

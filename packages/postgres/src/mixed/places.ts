@@ -1,7 +1,11 @@
 import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 
-/** Lets a limited number of holders in, in the order of their arrival. */
+/**
+ * A counting semaphore whose waiters are served in the order of their arrival, and can time out. A place is one permit, and a
+ * holder is the id of whoever has or wants one. `home-link.ts` uses it to keep the number of its prepared transactions within
+ * the `max_prepared_transactions` of another database.
+ */
 export class Places {
   limit: number
   readonly #clock: Clock
@@ -20,6 +24,7 @@ export class Places {
     if (this.#holders.has(holder)) return true
     using admitted = new LinkedAbort(signal)
     this.#waiting.set(holder, () => admitted.abort(new Error('admitted')))
+    // `release` ends this sleep early by aborting it. The set of holders then shows whether that has happened.
     await this.#clock.sleep(waitMs, admitted.signal).catch(() => {})
     this.#waiting.delete(holder)
     signal.throwIfAborted()

@@ -6,16 +6,24 @@ import { quoteText } from '../db/quoting.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import type { Decision } from './two-phase.ts'
 
-// The prepared transactions that hold the global rows of mixed transactions at the home. Nothing of such a transaction is
-// visible except its identifier, so that says whom to ask for the decision.
+// Names, finds and ends Meridian's prepared transactions. A mixed transaction writes a tenant in one database, its origin, and
+// also global rows (such as users), which only another database, the home, may commit. So its changes to global rows, called a
+// request, are prepared at the home until the origin has committed or rolled back.
+//
+// Nothing of a prepared transaction is visible except its identifier (gid), so that says whom to ask for the decision:
+// `meridian/ORIGIN/REQUEST/RANDOM/TENANT`.
 
 const GID_LENGTH_MAX = 199
 
 export interface Gid {
   /** The node whose database runs the application's transaction. */
   readonly origin: string
+  /** The id of the request. */
   readonly request: string
-  /** A tenant whose move waits for this transaction. Null if there is none, or it is too long. */
+  /**
+   * A tenant of the origin, whose planned move waits for this transaction. So if another database writes that tenant, the
+   * origin has been failed over. Null if there is none, or it is too long for the identifier.
+   */
   readonly tenant: string | null
 }
 
@@ -41,8 +49,10 @@ export function parseGid(gid: string): Gid {
 
 /**
  * Run this before {@link endPrepared}, which then waits for synchronous standbys inside the region, but not for another region.
- * The prepared transaction would keep its locks during that wait. A home that was taken over gets no confirmation, and cannot
- * leave synchronous mode before these locks are gone. Only claims are prepared in that mode, and a new home fetches lost ones.
+ *
+ * The prepared transaction would keep its locks during that wait. A home that was failed over gets no confirmation from the
+ * other region, and cannot leave synchronous mode before these locks are gone. Skipping the wait is safe: in that mode only
+ * claims (rows that reserve unique values) are prepared, and a new home fetches the lost ones from the other databases.
  */
 export const WAIT_INSIDE_REGION = `select set_config('synchronous_commit', meridian.durable(), false)`
 
@@ -55,6 +65,7 @@ export async function endPrepared(db: Database, gid: string, decision: Decision)
     await db.query(`${decision} prepared ${quoteText(gid)}`)
     return true
   } catch (error) {
+    // 42704 is undefined_object: no prepared transaction has this identifier.
     if (codeOf(error) !== '42704') throw error
     return false
   }

@@ -22,7 +22,15 @@ import type { Change, TableFacts } from '../streams/lost/changes.ts'
 import { scriptOf } from '../streams/lost/script.ts'
 import type { Decision, Prepared } from './two-phase.ts'
 
-// Reads and writes `meridian.mixed_request`, in which the origin of mixed transactions keeps the state of their commits.
+// Reads and writes `meridian.mixed_request`, which has the state of the two-phase commit of each mixed transaction. A mixed
+// transaction writes a tenant in one database, its origin, and also global rows (such as users), which only another database,
+// the home, may commit. The origin's agent (the process that manages that database) takes each row through these stages:
+//
+// - The request has the changed global rows. They may include claims, the rows that reserve unique values.
+// - The vote says whether the home has prepared them. The application's transaction waits for it inside its COMMIT.
+// - The decision is whether that transaction has then committed.
+// - The outcome says how both halves have ended. It is `lost` if only the origin has committed. The global rows then go into
+//   the quarantine, the list of lost transactions that an operator reviews.
 
 export interface Request {
   readonly id: string
@@ -31,9 +39,11 @@ export interface Request {
   readonly document: string
   readonly tenant: string | null
   readonly hasOnlyClaims: boolean
-  /** It has only claims that the home merges, so its commit need not wait until they have come back. */
+  /**
+   * It has only claims that the home accepts even from an outdated replica, so its commit need not wait for their replication.
+   */
   readonly isMerged: boolean
-  /** It frees a claim that this database's copy lacks. */
+  /** It deletes a claim that this database has not replicated from the home yet. */
   readonly hasUnseenClaims: boolean
   readonly hasVote: boolean
   /** Without a vote, this is the error that the proxy wants the commit to fail with. */
@@ -45,7 +55,9 @@ export interface Request {
 export interface HomeFacts {
   /** The node whose global rows it follows. */
   readonly home: string | null
+  /** This database is the home. */
   readonly isHere: boolean
+  /** This database has the global rows from its own time as the home, which may have ended. */
   readonly wasHere: boolean
   /** Some database of the keyspace is in synchronous mode. */
   readonly hasSynchronous: boolean
@@ -99,10 +111,11 @@ const READ_HOME = `select ${HOME_NODE} as home, meridian.claims_for(null) as "is
 const STORE_VOTES = `update meridian.mixed_request r set vote = v.vote, ballot = r.id || v.vote, refusal = v.refusal, home = v.home, gid = v.gid
   from jsonb_to_recordset($2) v (id uuid, vote text, refusal jsonb, home text, gid text)
   where r.id = any($1::uuid[]) and r.id = v.id and r.vote is null returning r.id, set_config('synchronous_commit', 'off', true)`
+/** Waiting transactions poll the sequence `mixed_votes`, and look for their vote when it has changed. */
 const WAKE = `select nextval('meridian.mixed_votes'), setval('meridian.mixed_trip_ms', $1)`
 const DECIDE = `select * from (select id, meridian.decision_for(id, gid) as decision from unnest($1::uuid[], $2::text[]) given (id, gid) offset 0) asked
   where decision is not null`
-/** The claims stay, because a failover of the home may lose them: see `claims/lost-claims.ts`. */
+/** Also empties the request, except for its claims, which a failover of the home may lose: see `../claims/lost-claims.ts`. */
 const STORE_OUTCOMES = `update meridian.mixed_request set outcome = ($2::text[])[array_position($1::uuid[], id)], at_ms = meridian.now_ms(),
     document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}))
   where id = any($1::uuid[]) and outcome is null returning meridian.durable()`
@@ -110,7 +123,7 @@ const STORE_OUTCOMES = `update meridian.mixed_request set outcome = ($2::text[])
 /** The pauses between the looks for a decision. A transaction needs a few milliseconds to see its vote and commit. */
 const DECISION_MS = { min: 3, max: 100 }
 
-/** Returns a function whose calls during one `run` share the next. */
+/** Returns a function that takes one item. The items that arrive while `run` is busy are passed together to its next call. */
 function batched<Item, Result>(run: (items: Item[]) => Promise<Result>): (item: Item) => Promise<Result> {
   const waiting: Item[] = []
   const runNext = shared(() => run(waiting.splice(0)))
@@ -167,7 +180,8 @@ export class RequestStore {
 
   /** Stores the first vote, and wakes the waiting transaction. */
   async storeVote(id: string, vote: Prepared | MixedRefusal): Promise<void> {
-    // A transaction under REPEATABLE READ learns only the word. After a violated constraint, its retry finds the other row.
+    // A transaction under REPEATABLE READ can learn only `yes`, `retry` or `no`, because its snapshot hides the refusal. A
+    // violated unique or exclusion constraint counts as `retry`, because the next attempt will see the other row.
     const row: Vote =
       'gid' in vote
         ? { id, vote: 'yes', ...vote }
@@ -209,8 +223,9 @@ export class RequestStore {
 const idsOf = (items: readonly { readonly id: string }[]): string[] => items.map(({ id }) => id)
 
 /**
- * The entry counts as a loss of the transaction's tenant, in the takeover that has ended this database's generation. So the
- * lists of that tenant and of that outage have it. Its time is that of the request, so it precedes the tenant's rows.
+ * Adds the global rows of a request to the quarantine. The entry is filed under the transaction's tenant, and under the
+ * failover that has ended this database's ownership (generation) of it. So the lists of that tenant and of that outage have it.
+ * Its time is that of the request, so it precedes the tenant's rows.
  */
 async function listAsLost(db: Database, type: KeyType, id: string): Promise<void> {
   const tables = [...(await tableFacts(db)).values()]

@@ -9,6 +9,11 @@ import { endPrepared, parseGid, WAIT_INSIDE_REGION } from './prepared.ts'
 import { resolve } from './two-phase.ts'
 import type { Decision } from './two-phase.ts'
 
+// Recovers two-phase commits whose coordinator has stopped. A transaction in another database, its origin, has changed global
+// rows (such as users), which only the home database may commit. The origin's agent, the process that manages it, has prepared
+// these changes at the home, and normally ends them too. If it does not, the home's agent asks the origin's database for the
+// decision. If that does not answer, it rolls back only once another database has taken over the transaction's tenant.
+
 const POLL_EVERY_MS = 1_000
 /** A younger transaction is left to the agent of its origin. */
 const RESOLVE_AFTER_MS = 1_000
@@ -25,7 +30,7 @@ const LEFT_BEHIND = `select gid, "ageMs" from pg_prepared_xacts, abs(date_part('
  * `stored/mixed/protocol.ts`). They lock global rows, and hold up moves of the home, migrations and new replication slots.
  */
 export class Resolver {
-  /** Names the oldest prepared transaction that could not be ended. */
+  /** The warning for `meridian status`, about the oldest prepared transaction that could not be ended. */
   notes: readonly string[] = []
   readonly #parts: MixedParts
 
@@ -76,6 +81,8 @@ export class Resolver {
     if (decision === undefined)
       return `only the database of ${origin} knows whether to commit. If it is lost for good, run at ${self}: ROLLBACK PREPARED ${quoteText(gid)}`
     const end = async (db: Database): Promise<void> => {
+      // The tenant's rows may have survived the takeover, while this rollback drops their claims, the rows that reserve their
+      // unique values. So the home accepts no new claim until it has fetched those of this tenant.
       if (isTakenOver && tenant !== null) await doubtClaimsOf(db, tenant)
       await db.query(WAIT_INSIDE_REGION)
       await endPrepared(db, gid, decision)
@@ -86,6 +93,7 @@ export class Resolver {
     return undefined
   }
 
+  /** Whether some database other than `node` accepts writes of the tenant now. */
   async #isOpenOutside(node: string, tenant: string, signal: AbortSignal): Promise<boolean> {
     const others = [this.#parts.self, ...this.#parts.peers.keys()].filter((other) => other !== node)
     const tokens = await Promise.allSettled(

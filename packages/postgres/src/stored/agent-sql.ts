@@ -29,7 +29,10 @@ import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
 // Assembles the part of the schema `meridian` that the agent needs, the process that manages one database and its logical
 // replication to and from other regions. `meridian postgres install` runs the script, also to upgrade a live database.
 
-/** The agent's tables and functions. The script is idempotent. `state.ts` describes the documents. */
+/**
+ * The agent's tables and functions. The script is idempotent. Its last line appends the scripts of the imported files, each of
+ * which explains its own part. `state.ts` has the types of the JSON documents in these tables.
+ */
 export const agentSql = (type: KeyType): string => `
 -- Lock these tables first and together. Otherwise an agent or an apply worker could hold one while it waits for another.
 do $$

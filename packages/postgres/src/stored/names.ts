@@ -10,7 +10,7 @@ import type { Stream } from './state.ts'
 export const digestOf = (...parts: string[]): string =>
   createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 12)
 
-/** Generates a random id of 12 hex digits, for an ownership, a barrier or a stream. */
+/** Generates a random id of 12 hex digits: for a stream, a period in which a node owns a range, or a stop of its writes. */
 export const newId = (): string => randomBytes(6).toString('hex')
 
 const tags = new Map<NodeId, string>()
@@ -37,7 +37,10 @@ export const ALL_ROWS = 'meridian_all'
 /** The publication of the marks (heartbeat rows). Every stream subscribes to it, beside the publication of its rows. */
 export const MARKS = 'meridian_marks'
 
-/** The publication of the marks and mixed transactions that this database has applied. Nobody subscribes to it: the agent decodes its own WAL with it. */
+/**
+ * The publication of the marks that this database has applied, and of the ids of the applied two-phase commits (mixed
+ * transactions). Nobody subscribes to it: the agent decodes its own WAL with it, to list what a source has lost.
+ */
 export const APPLIED_MARKS = 'meridian_applied'
 
 const steadyPublications = new Map<NodeId, string>()

@@ -26,21 +26,28 @@ import { assertConverted } from './upgrade/old-state.ts'
 // Polls are frequent, so two parts are cached for each connection. Copies (the state of the rows of each range of tenants)
 // and filters (the ranges that each publication sends) are fetched only if their version is new. The digests of the tables
 // and columns are computed only if a cheap fingerprint of the catalog has changed.
+//
+// `state.ts` explains each field of the result, such as the marks (heartbeat rows) and the boots (runs of the server).
 
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
+/** The running order of `force-open`, with which an operator lets this database write without the cluster. */
 const FORCED = `(select json_build_object('sinceMs', since_ms, 'untilMs', until_ms, 'reason', reason, 'who', who, 'shards', ${all(`
     select id as shard, encode(start_key, 'hex') as start, encode(end_key, 'hex') as end, state = 'frozen' as "isFrozen",
       substring(token from '[0-9]+')::bigint as generation
     from meridian.shard join unnest(openings) opening using (opening) order by start_key`)})
   from meridian.forced where ${IS_RUNNING} limit 1)`
 
+/** The owners that this database relied on when it deleted its own copy of a range. */
 const SUCCESSORS = all('select node, boot, wall_ms as "wallMs", lsn, deleted_ms as "deletedMs" from meridian.successor')
 
+/** A text that changes with the stored record of roles and with their passwords. */
 const ROLES = `(select concat(xmin, ' ', (select max(stored_at) from meridian.role_secret)) from meridian.role_record)`
 
+/** After a restore: the other databases whose ids this database's sequences have skipped so far. */
 const IDS_CHECKED = '(select ids_checked from meridian.restore)'
 
+/** SQL for a hash that changes when any of these rows is inserted, updated or deleted. */
 const versionsOf = (from: string): string => `hash_array_extended(array(select xmin from ${from}), 0)`
 
 /**
@@ -80,8 +87,9 @@ const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn"
   to_jsonb(boot) -> 'ended_by_promotion' as "endedByPromotion" from meridian.boot`
 
 /**
- * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known;
- * an upper bound makes PostgreSQL use its index. $2 is the fingerprint that is known.
+ * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the last version of the copies
+ * and filters that the caller has. The needless upper bound on `version` makes PostgreSQL use its index. $2 is the caller's
+ * fingerprint of the catalog: `form` has the digests of the tables only if that is outdated.
  */
 const stateSql = (forced: string, successors: string, roles = 'null', idsChecked = 'null'): string => `
 with recursive listed as (
@@ -220,9 +228,12 @@ async function read(db: Database, version: number): Promise<Reading> {
   return { ...state, ...tables, unclaimed: state.unclaimed.map(rangeOfHex), forced: forced ?? null }
 }
 
-/** Reads the state without its copies and filters, by claiming to know the highest version of them. */
+/**
+ * Reads the state without its copies and filters. It passes the highest possible version, so that none of them counts as new.
+ */
 export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)
 
+/** Merges the changed copies and filters of a poll into those that the connection has cached. */
 function updated(before: Known, { changes, filters, writers, nowMs }: Reading): Known {
   const changed = changes.map((each) => ({ ...rangeOfHex(each), document: each.document })).toSorted(byStart)
   const added = changed.flatMap(({ document, ...keys }) => (document === null ? [] : [{ ...document, ...keys }]))

@@ -3,6 +3,9 @@ import { quoteText } from '../db/quoting.ts'
 // Who may use the objects of the schema `meridian`. PostgreSQL lets PUBLIC execute every new function, and default privileges
 // that were meant for the application's tables also apply to Meridian's. A reporting role could then read keys and lost rows.
 // So `install` revokes all of that, and grants only what this file lists. `testing/private-objects.ts` lists the other objects.
+//
+// The fence is the set of triggers that refuse writes to tenants that a database does not own. They run as the application's
+// role, which is why so much must be public. `packages/postgres/schema.sql` has the definition of each name below.
 
 /** The functions that every role may execute, by the reason for it. */
 export const PUBLIC_FUNCTIONS = {

@@ -1,5 +1,10 @@
 // The refusals with SQLSTATE 0A000 that a database raises itself, in Meridian's triggers and functions. Those of the proxy
 // are in `routing/reasons.ts`. An error shows its name in the detail, and a released name never changes.
+//
+// The texts use these terms. Global rows, such as users, belong to no tenant, and only one database, the home, commits them. A
+// mixed transaction writes them together with a tenant of another region, by two-phase commit. A claimed unique value is one
+// that is reserved at the home for all regions. The proxy replays a transaction by running it again in another region. A stream
+// is logical replication between two regions, and a restricted tenant may be stored only in certain regions.
 
 import { quoteText } from '../db/quoting.ts'
 import { PLACEHOLDER, reasonDetail } from '../db/refusal-text.ts'

@@ -1,5 +1,10 @@
-// Names for the values that the stored functions keep in custom settings during a transaction, and SQL conditions on them.
-// A condition is NULL if the session has never had its setting.
+// Names for the values that Meridian's PL/pgSQL functions keep in custom settings during a transaction, and SQL conditions on
+// them. A condition is NULL if the session has never had its setting.
+//
+// The fence is the set of triggers that admit writes only to tenants that this database owns, and a shard is a range of
+// tenants. Global rows belong to no tenant, and only the home database commits them. Elsewhere, writes to them are tentative:
+// the commit undoes them, and sends them to the home. The proxy replays a transaction by running it again in another database.
+// Its generated values, such as ids from sequences, are passed on, because the application may have seen them.
 import { MIXED } from './mixed/protocol.ts'
 
 /** The fence has admitted this transaction to a tenant, a shard or the global rows. Each admission is a gate: see `fence/admit-sql.ts`. */

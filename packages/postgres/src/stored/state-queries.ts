@@ -23,8 +23,9 @@ import { oldPosition } from './upgrade/old-position.ts'
 //
 // A copy records what the database's rows of a range of tenants are: written here (an ownership, `leading` or `retired`),
 // replicated by a stream (a subscription), unchanging (`sealed`, `kept`), or given up (`void`). A position is a point in an
-// owner's writes, and a barrier is one at which it had stopped writing. A mark is a heartbeat row in a stream, and a boot
-// is one run of a server. The quarantine holds what a failover has lost, for an operator to review.
+// owner's writes, and a barrier is one at which it had stopped writing. A mark is a heartbeat row in a stream, and a boot is
+// one run of a server. The quarantine holds what a failover has lost, for an operator to review. A steady stream is the
+// permanent one between two databases, and a filter has the ranges that a publication sends.
 
 export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
 
@@ -34,7 +35,7 @@ export const isOwnership = (copy: Copy): copy is Ownership => copy.state === 'le
 export const standsStill = (copy: Copy): boolean =>
   copy.state === 'sealed' || copy.state === 'retired' || copy.state === 'kept'
 
-/** Whether an ownership can continue from the copy as it is. */
+/** Whether this database could begin to write the copy as it is: its rows count, and no stream changes them. */
 export const isAtRest = (copy: Copy): copy is StillCopy | Ownership => copy.state !== 'void' && !hasStream(copy)
 
 /** Whether the copy's rows stay until an operator drops the quarantine. */
@@ -44,7 +45,7 @@ export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.st
 export const isLive = (copy: Copy): boolean =>
   hasStream(copy) || isOwnership(copy) || (copy.state === 'sealed' && copy.position.barrier !== undefined)
 
-/** The parts of the running ownerships inside these keys. */
+/** The parts of these keys that this database owns now. */
 export const ledIn = ({ copies }: DatabaseState, keys: KeyRange): Ownership[] =>
   within(copies, keys).filter((copy): copy is Ownership => copy.state === 'leading')
 
@@ -55,6 +56,7 @@ export function markOf(state: Overview, stream: string | undefined): Mark | unde
   return state.marks.find((mark) => mark.id === id)
 }
 
+/** The last mark that this database has sent. */
 export const ownMark = (state: Overview): Mark | undefined => state.marks.find(({ id }) => id === '')
 
 /** An agent sends several marks a second, so it counts as gone after this long without one. */
@@ -125,7 +127,9 @@ export function hasInItsPast(
   return known !== undefined && wallMs <= (known.endedMs ?? Infinity) && lsn <= (known.endedLsn ?? Infinity)
 }
 
-/** Whether the owner stays closed after a restore, and this copy has writes that it has lost. */
+/**
+ * Whether the owner was restored from a backup and refuses writes for that reason, and this copy has writes that it has lost.
+ */
 export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
   typeof owner === 'object' && owner.standing === 'behind' && hasInItsPast(owner, positionOf(local, copy)) === false
 
@@ -161,6 +165,10 @@ export function isSamePosition(a: Position | undefined, b: Position | undefined)
   return a.lsn !== undefined && a.lsn === b.lsn && (!a.boot || !b.boot || a.boot === b.boot)
 }
 
+/**
+ * Whether `a` is known to be earlier than `b`: by the generation, which rises with each new owner, then by the mark's number,
+ * and then by the LSN. With the same mark, a missing LSN gives false.
+ */
 export function isBefore(a: Position, b: Position): boolean {
   if (a.generation !== b.generation) return a.generation < b.generation
   return a.n === b.n ? (a.lsn ?? Infinity) < (b.lsn ?? 0) : a.n < b.n

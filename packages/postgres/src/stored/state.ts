@@ -10,6 +10,10 @@ import type { ForcedOrder } from './fence/forced.ts'
 // regions replicate it. Two kinds of triggers enforce that: the fence refuses writes to keys owned elsewhere, and the guard
 // skips replicated rows from a wrong source. The quarantine holds what a failover has lost, for an operator to review.
 //
+// A stream is a subscription to another region. A barrier is the id of a point at which an owner had stopped writing, as for a
+// move. Global rows belong to no tenant, and the home is the database that writes them. A tenant is set aside when its
+// replication is given up because of a row that cannot be applied. `force-open` lets a database write without the cluster.
+//
 // LSNs are counts of bytes. LSNs, generations and epochs stay far below 2^53.
 
 /** A place in the writes of an ownership: the time in which one database owns some keys without a break. */
@@ -177,6 +181,7 @@ export interface Stream {
   readonly tables: string
   /** The timeline of this database when the stream got its slot. */
   readonly timeline: string
+  /** `freezes` of {@link SchemaState} when the stream was created or refreshed. It counts only while the stream has no mark. */
   readonly freezes: number
   /** When the stream was created, by the source's clock. An earlier state of the source lacks the slot. */
   readonly madeMs: number
@@ -320,7 +325,10 @@ export interface SchemaState {
   /** The last schema version that has run all steps before its activation. `digest` is that of its manifest. */
   readonly version: number
   readonly digest: string
-  /** Twice that version if its other steps have run too, and else one less. */
+  /**
+   * The progress of the schema: twice `version` once that version has also run its steps after activation, and until then one
+   * less.
+   */
   readonly level: number
   /** How many changes ran inside a freeze, a pause of all writes. Rows travel only between databases with the same count. */
   readonly freezes: number
@@ -361,7 +369,9 @@ export interface Overview {
   readonly schema: SchemaState
   /** Streams wait for the standbys inside the region, so their slots may survive a failover. */
   readonly failoverSlots: boolean
+  /** The setting `synchronous_standby_names`. */
   readonly synchronousNames: string
+  /** Whether the agent's role may change that setting, and reload the configuration. */
   readonly maySynchronize: boolean
   readonly standing: Standing
   readonly boots: readonly Boot[]

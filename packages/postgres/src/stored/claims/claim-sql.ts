@@ -16,6 +16,10 @@ import { claimWriteSql } from './write-sql.ts'
 //
 // A writer that cannot commit global rows, such as a direct session away from the home, is only checked against the claims
 // that its database has. It leaves a note, and the database's agent then repairs the claims (`claims/claim-keeper.ts`).
+//
+// In the SQL, `writer` is the tenant of the written row, and `holder` the tenant that has the value afterwards, if `is_held`.
+// The fence is the set of triggers that admit writes only to tenants that this database owns, and a shard is a range of such
+// tenants. A transaction is tentative if it has written global rows away from the home, which it sends there at its commit.
 
 /** SQL for the key of the hashes. It is stored as a claim without an index, so that it replicates and fails over with them. */
 export const HASH_KEY = `(select hash from meridian.claim where index_name = '')`

@@ -4,7 +4,9 @@ import { indexNamed } from './index-sql.ts'
 import { readClaimSettings } from './settings.ts'
 import { isUuidKey, keyOf } from './unique-index-sql.ts'
 
-// Says which writes pay for the claims of an index, so that an operator can decide whether to exempt it.
+// Lists the claimed unique indexes, and the statements that they slow down. A claim is a row of `meridian.claim` that reserves
+// a unique value, such as a slug, for one tenant in all regions. Claims commit in one database, the home, so such a write in
+// another region waits for round trips to it. With this list, an operator can decide whether to exempt an index from claims.
 
 export interface ClaimedIndex {
   readonly index: string

@@ -3,9 +3,11 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 import { indexNamed } from './index-sql.ts'
 import { keyOf, SAME_TEXT } from './unique-index-sql.ts'
 
-// Speeds up the trigger of `trigger-sql.ts`, whose general code looks at the catalog and plans a query for each row. Each table
-// gets numbered copies of its two functions. The copy of `claim_row` returns at once if an UPDATE has left the indexed columns
-// alone, and the copy of `claim_values` computes the values with static SQL.
+// Speeds up the trigger that writes claims (`trigger-sql.ts`). A claim is a row of `meridian.claim` that reserves a unique
+// value, such as a slug, for one tenant in all regions. The trigger's general code looks at the catalog and plans a query for
+// each row. So each table gets generated copies of its two functions, such as `claim_row_3` and `claim_values_3`. The copy of
+// `claim_row` returns at once if an UPDATE has left the indexed columns alone, and the copy of `claim_values` computes the
+// indexed values with static SQL.
 //
 // A WHEN clause or a column list on the trigger would make PostgreSQL refuse to drop or retype those columns. Nothing depends on
 // the text of a function. So the static SQL has a guard, a condition that the index and its columns are still as they were, and

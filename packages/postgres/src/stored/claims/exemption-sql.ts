@@ -1,14 +1,15 @@
 import { claimName, isUuidKey, keyOf, SAME_TEXT } from './unique-index-sql.ts'
 
-// Keeps the values of an exempt index from becoming claims when the index is renamed or replaced. Example: the operator exempts
-// `patients_phone_key`, so that no hash of a phone number leaves its region. A migration then builds `patients_phone_new` beside
-// it, and drops the old index. If only the name were exempt, every region would receive all these hashes.
+// Keeps a unique index exempt from claims when it is renamed or replaced. A claim is a row with the hash of a unique value,
+// which every region stores so that no other tenant can take the value. Example: the operator exempts `patients_phone_key`, so
+// that no hash of a phone number leaves its region. A migration then builds `patients_phone_new` beside it, and drops the old
+// index. If only the name were exempt, every region would receive all these hashes.
 //
 // So a database with exemptions records the indexes that it has seen. A new index on the same table and key columns as a recorded
 // one inherits its state, and its name is added to `claim_settings.exempt`. Regions that join later copy those names.
 //
-// A keyspace may also exempt its primary keys of type uuid by default. The keys that the operator includes nevertheless pass
-// that choice to their successors in the same way.
+// A keyspace (one application's databases in all regions) may also exempt its primary keys of type uuid by default. If the
+// operator includes such a key, so that it is claimed nevertheless, the index that replaces it inherits that choice too.
 
 /** The text of a parsed expression, which has the numbers of its columns in place of their names. */
 const treeOf = (expression: string): string => `regexp_replace(${expression}::text, ' :location -?[0-9]+', '', 'g')`

@@ -2,10 +2,20 @@ import { MIGRATION_PAUSES } from '../sql/migration-sql.ts'
 import { HASH_KEY } from './claim-sql.ts'
 import { IS_CLAIM_TRIGGER } from './compile-sql.ts'
 
+// The query with which the agent (the process that manages a database) polls whether claims need a repair. A claim is a row of
+// `meridian.claim` that reserves a unique value, such as a slug, for one tenant in all regions. Claims commit in the home (the
+// one database that writes global rows, which belong to no tenant), and can come to differ from the tenants' rows, as after a
+// failover.
+
 /**
- * A query for the facts by which the agent decides whether claims need a repair. `claims/claim-keeper.ts` describes them.
+ * Returns the query, which has one row. `Facts` in `../../claims/claim-keeper.ts` describes each column. The main ones are:
  *
- * @param written an expression for the column of that name
+ * - `schema`, `ownership` and `versions` are fingerprints, which the agent only compares with those of its last poll. They
+ *   change with the unique indexes, with the tenants that this database owns or its home, and with each claimed index.
+ * - `isOwner`: claims are replicated, and this database has ranges of tenants (shards), all of which it may write now.
+ * - `home` is the node from which it replicates the global rows. The row of `meridian.copy` with the empty key records that.
+ *
+ * @param written SQL for the column `written`: the names of the indexes that were written without their claims
  */
 export const claimFactsSql = (written: string): string => `
 select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select xmin from meridian.claim_settings),

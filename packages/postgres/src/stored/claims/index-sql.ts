@@ -1,7 +1,11 @@
 import { EXEMPTION_SQL } from './exemption-sql.ts'
 import { LISTED_TABLES, SAME_TEXT, spanningIndexesSql } from './unique-index-sql.ts'
 
-// Keeps the list of the unique indexes whose values are claimed. `claim-sql.ts` explains claims.
+// Keeps the list of the unique indexes whose values are claimed. A claim is a row of `meridian.claim` that reserves a unique
+// value, such as a slug, for one tenant in all regions (see `claim-sql.ts`). Claims commit in one database, the home. A
+// spanning index is one in which rows of different tenants can conflict, such as `UNIQUE (slug)`. It is claimed unless it is
+// exempt or has an obstacle, such as a type that cannot be hashed. The agent (the process that manages the database) and each
+// migration refresh the list.
 
 /**
  * SQL for the OID of the index that has this name in `meridian.claimed_index`, or NULL. The name outlasts REINDEX CONCURRENTLY

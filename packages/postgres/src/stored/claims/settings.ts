@@ -5,7 +5,13 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { claimName } from './unique-index-sql.ts'
 
-/** Whether a database claims unique values, which `claim-sql.ts` explains. All databases of a keyspace must agree. */
+// Reads and stores the operator's settings for claims, which `meridian postgres claims` and the tables file change. A claim is
+// a row of `meridian.claim` that reserves a unique value, such as a slug, for one tenant in all regions. Claims slow writes
+// down, so they can be switched off, and single indexes can be exempt.
+
+/**
+ * Whether a database claims unique values. All databases of a keyspace (one application's databases in all regions) must agree.
+ */
 export interface ClaimSettings {
   readonly isOn: boolean
   /** Claims are on, or have been. Their table is then replicated, if the keyspace has global rows. */

@@ -1,8 +1,12 @@
-// Keeps a race for a unique value from stopping all commits of a database in synchronous mode. Example: us-east commits the
-// slug `summit`, and waits for its synchronous standby eu-west. There, a transaction has inserted the same slug, and waits for
-// the claim that us-east has locked. The apply worker of eu-west waits for that transaction, and no database can detect the
-// deadlock. So a writer waits only briefly for a claim, and the proxy then repeats its transaction.
+// Keeps a race for a unique value from stopping all commits of a database in synchronous mode, in which each commit waits for a
+// standby in another region. A writer of a unique value also writes its claim, a row that reserves the value in all regions.
+//
+// Example: us-east commits the slug `summit`, and waits for its synchronous standby eu-west. There, a transaction has inserted
+// the same slug, and waits for the claim that us-east has locked. The apply worker of eu-west waits for that transaction, and
+// no database can detect the deadlock. So while any database is in this mode, a writer waits only briefly for a claim, and the
+// proxy then repeats its transaction.
 
+/** How long a writer then waits for the lock on a claim. */
 export const SYNCHRONOUS_LOCK_MS = 100
 export const SYNCHRONOUS_LOCK_TIMEOUT = `${SYNCHRONOUS_LOCK_MS}ms`
 

@@ -13,7 +13,11 @@ import {
 import { indexNamed } from './index-sql.ts'
 import { SAME_TEXT } from './unique-index-sql.ts'
 
-// The trigger that finds the unique values which a row has taken or freed. `claim-sql.ts` explains their claims.
+// The row trigger that finds the unique values which a write has taken or freed, and updates their claims. A claim is a row of
+// `meridian.claim` that reserves a unique value, such as a slug, for one tenant in all regions (see `claim-sql.ts`). The
+// trigger `claim_row` calls `claim_values` for the row, which calls `follow_value` for each changed value. `writer` is the
+// tenant of the row. Where the trigger cannot claim, `note_unclaimed` asks the agent (the process that manages the database)
+// for a repair. `compile-sql.ts` makes faster copies of the first two functions for each table.
 //
 // AFTER triggers can report the changes of one value out of order. Example: an UPDATE frees the slug `summit`, and a trigger of
 // the application gives it to another row. The inner statement ends first, so the claim would be taken and then deleted. Reading

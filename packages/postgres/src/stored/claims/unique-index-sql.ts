@@ -1,6 +1,7 @@
 // Finds the unique indexes that two regions could violate together, such as `UNIQUE (slug)` on a tenant table, and generates
-// the SQL with which their values are claimed. `claim-sql.ts` explains claims. The queries use no object of the schema
-// `meridian`, so `postgres check` runs them before the installation too.
+// the SQL with which their values are claimed. A claim is a row with the hash of a value, which reserves it for one tenant in
+// all regions (see `claim-sql.ts`). The queries use no object of the schema `meridian`, so `postgres check` runs them before
+// the installation too.
 
 /** Function options under which values and definitions have the same text in every session and database. */
 export const SAME_TEXT = `set search_path = pg_catalog, pg_temp set timezone = 'UTC' set datestyle = 'ISO, MDY' set intervalstyle = postgres
@@ -76,6 +77,7 @@ const HAS_ONE_PARENT = `exists (select from pg_constraint f join listed parent o
 /** REINDEX CONCURRENTLY keeps its second index invalid, also if it fails. pg_repack names its own `index_` and a number. */
 const isTemporary = (index: string, name: string): string => `(not ${index}.indisvalid or ${name} ~ '^index_[0-9]+$')`
 
+/** SQL for all that decides which rows conflict in an index: its keys, operator classes, collations, NULL rule and predicate. */
 const conflictsOf = (
   index: string,
 ): string => `(${keyOf(index)}, ${index}.indclass, ${index}.indcollation, ${index}.indnullsnotdistinct,
@@ -127,7 +129,9 @@ const CANONICAL = `case
             then format('%s::%s::text', part, format_type(opcintype, -1)) end`
 
 /**
- * A query for the unique indexes in which rows of different tenants can conflict. `meridian.spanning_indexes` describes its columns.
+ * A query for the unique indexes in which rows of different tenants can conflict. `value_sql` is an expression for the text of
+ * a row's value, `holders_sql` selects the tenants that have the same value as the row $1, and `obstacle` says why the index
+ * cannot be claimed.
  *
  * @param listed as for {@link uniqueIndexesSql}
  */

@@ -6,12 +6,15 @@ import { HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
 import { indexNamed } from './index-sql.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 
-// The two ways to write a claim, which `claim-sql.ts` explains. The home changes the table of claims. Any other database only
-// records the change, and sends it to the home with the request of a mixed transaction (`../mixed/protocol.ts`).
+// The two ways to write a claim: a row of `meridian.claim` that reserves a unique value for one tenant in all regions. Only one
+// database, the home, changes that table (`write_claim`), and the others have a replicated copy of it. They only record the
+// change as a pending claim (`record_claim`), and send it to the home in a two-phase commit (`../mixed/protocol.ts`). In the
+// SQL, `writer` is the tenant of the written row, `holder` the tenant that has the value afterwards, and `claimant` the tenant
+// of the existing claim. The stamp of a claim is a random value that each write replaces.
 //
-// That database leaves its own copy of the claims alone, unlike the application's global rows. Its stream would carry the
-// withdrawn change to the home, whose apply worker would wait for the prepared claim. In synchronous mode, the commit that
-// decides about the prepared claim would wait for that worker.
+// Such a database does not even write its copy temporarily, as it does with the application's global rows. Replication would
+// carry that write and its undoing to the home, whose apply worker would wait for the prepared claim. In synchronous mode, the
+// commit that decides about the prepared claim would wait for that worker.
 //
 // That copy lacks the database's own latest commits. Example: tenant 42 inserts the slug `summit`, and deletes it before the claim
 // has come back. So a change names the tenants that have written the value, and the home merges it: it replaces the claim of any of

@@ -21,6 +21,9 @@ import { CHECK_ORIGIN, ORIGIN_SQL } from './origin-sql.ts'
 // - Each change of the shards raises the fence's version. Sequences, which no snapshot hides, hold the last version that
 //   shut out new writers (`narrowed`) or running ones (`revoked`), replaced an opening (`replaced`), or gave a shard
 //   another lease (`regrouped`).
+//
+// In the SQL, `held` is the text of the setting `meridian.gates`. An unclaimed key is a tenant of an adopted database that no
+// shard has taken yet. That has nothing to do with the claims of unique values, for which `admit_claim` exists.
 
 /** A transaction locks this many tenants, then as many shards, and then the whole fence. */
 const LOCKS_MAX = 20

@@ -68,6 +68,10 @@ end`
   })
 }
 
+/**
+ * PL/pgSQL that finds the span of `tenant`, and admits it if its shard is open. It then returns true for the transaction's
+ * first entry in `meridian.gates`, which schedules the check at the commit. Otherwise it falls through to `meridian.look_up`.
+ */
 function searchSql(type: KeyType, version: number, spans: readonly Span[]): string {
   const tenant = `tenant${exactly(type)}`
   if (spans.length > BOUNDS_MAX[type]) {

@@ -15,9 +15,10 @@ import { overdue } from './writing-ms.ts'
 // region. Otherwise a running transaction could commit rows that the new owner never gets, or a proxy could return stale
 // rows.
 //
-// Writers hold shared advisory locks. They get a grace period, then their proxies are asked to roll them back, and then
-// their backends are terminated. Proxies hold read leases, short permissions to serve a shard, which are recalled by
-// NOTIFY. Locks and notifications identify a shard by a number, its opening.
+// Writers hold shared advisory locks. They get a grace period, then their proxies are asked to roll them back, and then their
+// backends are terminated. Proxies hold read leases, short permissions to serve a shard, which are recalled by NOTIFY. Locks
+// and notifications identify a shard by a number, its opening. A proxy shows by advisory locks of its own which notification it
+// has confirmed last (`PROXY_LOCKS`), and which shards it has stopped reading (`DRAINED_LOCKS`).
 
 export interface DrainOptions {
   /** How long running transactions may go on before their sessions are ended. Default 2 s. */
@@ -100,8 +101,8 @@ const ONLY_MIXED_PREPARED = `select every(starts_with(gid, '${GID_PREFIX}')) fro
 /**
  * Waits for the writers of shards that admit no new ones, and ends the read leases.
  *
- * @param staysOwner the shards reopen in their generation, as after a restart. The prepared global rows of mixed transactions
- *   may then commit later, so the shards do not stay closed while the region that decides them is unreachable.
+ * @param staysOwner the shards reopen in this database, as after a restart. Meridian's own prepared transactions,
+ *   which write global rows for another region, may then commit later. So the shards do not stay closed while it is unreachable.
  * @returns how many sessions it had to end
  */
 export async function drain(

@@ -21,6 +21,9 @@ import { UPDATE_OF_SQL } from './update-of-sql.ts'
 // writing the same tenant. Example: a region is cut off, and another takes over its tenants. The first database's lease
 // (its time-limited right to write) has ended by then, so its triggers refuse every write, even if no Meridian process runs
 // there.
+//
+// The WHEN condition of each row trigger calls `meridian.admit` (`admit-sql.ts`), which refuses the write or locks the tenant.
+// If it returns true, the deferred trigger checks the ownership again at the commit.
 
 export { BASE_LOCKS } from './locks.ts'
 
@@ -37,8 +40,9 @@ export { BASE_LOCKS } from './locks.ts'
  * version that it has read, so a split or a merge disturbs nobody. A fourth, `regrouped`, has the last version that gave a
  * shard another lease sequence. It matters only while some lease has ended.
  *
- * A row without an id holds keys that no shard has claimed yet, in a database that was adopted with its data. They need no
- * lease. Each claim rewrites these rows with the next `layout` number, and a freeze waits for the writers of older layouts.
+ * A row without an id holds tenants that belong to no shard yet, in a database that was adopted with its data. They need no
+ * lease. Whenever a shard takes some of them, these rows get the next `layout` number, and a freeze (the pause of new writes
+ * before a move) waits for the writers of older layouts.
  */
 export function fenceSql(type: KeyType): string {
   const exact = exactly(type)

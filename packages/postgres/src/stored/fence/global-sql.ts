@@ -13,7 +13,9 @@ import { IS_NOTING } from './migrating.ts'
 // tenant. Its errors carry fields from which a proxy learns where it can run the transaction instead.
 //
 // A mixed write changes both global rows and a tenant. Away from the home it needs two-phase commit (`../mixed/`), so such
-// writes are counted. Gates are the entries of the setting `meridian.gates`, which lists what the fence has admitted a transaction to.
+// writes are counted. Its global rows are then tentative: they are written locally, and at the commit undone and sent to the
+// home. Gates are the entries of the setting `meridian.gates`, which lists what the fence has admitted a transaction to. A
+// proxy replays a transaction by rolling it back and running its statements again, and holds it by letting it wait.
 
 /** A condition on `pg_locks` for Meridian's own advisory locks. */
 const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`

@@ -20,13 +20,14 @@ import { IS_MIGRATING } from './migrating.ts'
 
 const AS_AGENT = 'security definer set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off'
 const rootOf = (part: string): string => `coalesce(pg_partition_root(${part}), ${part})`
-/** SQL: the objects of `CHILD_SQL` are installed. They may be missing in a database without child tables. */
+/** SQL: the functions for child tables (`../sql/child-sql.ts`) are installed. A database without such tables may lack them. */
 const HAS_CHILD_TABLES = `to_regproc('meridian.follow') is not null`
 
 /**
- * A row that changes its tenant is a write to both, so one database must own them. NULL stands for the home.
- *
- * The setting `meridian.changed` names the last change that the transaction has been admitted to, and counted for.
+ * The script of these triggers' functions. A row that changes its tenant is a write to both tenants, so one database must own
+ * them. In the SQL, `was` and `becomes` are the old and the new tenant, with NULL for a global row, and `part` is the table or
+ * partition. The setting `meridian.changed` has the transaction's last admitted change, so that further such rows skip the
+ * check.
  */
 export const tenantChangeSql = (type: KeyType): string => {
   const home = `${quoteText(homeTenant(type))}::${type}`

@@ -10,6 +10,9 @@ import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 // So the delete leaves a tombstone, a replicated row with the deleted key. The home tries the cascade before it commits
 // (`try_cascade`), and so do the other owners if it could fail (`reference-check-sql.ts`). Then the agent beside
 // each database runs it for the tenants that it owns (`sweep`), and `swept` reports which tombstones it no longer needs.
+//
+// In the SQL, `graves` is a JSON array of tombstones. A trial runs the cascade in a subtransaction, and undoes it by raising
+// and catching the SQLSTATE MD010. It sets `meridian.admitted`, so that it may write a tenant that this database does not own.
 
 /** SQLSTATE of a cascade whose statement succeeds, and leaves a referring row. */
 export const ROWS_KEPT = 'MD011'

@@ -3,12 +3,14 @@ import { raiseNamedSql, raiseSql } from '../refusals.ts'
 import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 import { ticketLock } from './mailbox-sql.ts'
 
-// The deleting transaction's part in the check of references, which keeps the delete of a global row from leaving an orphan.
+// Keeps the delete of a global row (a row without a tenant, such as a user) from leaving an orphan in another region. Only one
+// database, the home, commits such deletes. This file has the part of the check that runs in the deleting transaction.
 //
-// Example: the home deletes a user who is the author of a ticket in eu-west, and the foreign key has no ON DELETE action. The
-// home lacks that ticket if its tenant is restricted, or if it was inserted a moment ago. So before the transaction commits,
-// it sends the deleted keys to its agent, which asks every database that owns tenants. `global/reference-checker.ts` has the
-// protocol.
+// Example: the home deletes a user who is the author of a comment in eu-west, and the foreign key has no ON DELETE action. The
+// home lacks that comment if its tenant may not be stored there, or if it was inserted a moment ago. So before the transaction
+// commits, it sends the deleted keys (`graves`) to its agent, the process that manages the database. The agent asks every
+// database that owns tenants (`../../global/reference-checker.ts`). A ticket is the number of one such check. The question and
+// the answer travel in packets (`mailbox-sql.ts`), because the agent cannot see the rows of an open transaction.
 
 /** The limit for the deleted keys of one check, as JSON. */
 const KEYS_BYTES_MAX = 4 * 1024 * 1024
@@ -33,6 +35,7 @@ export const START_CHECKER = `select nextval('meridian.check_tickets'); delete f
 const rootOf = (table: string): string => `coalesce(pg_partition_root(${table}), ${table})`
 const isGlobal = (table: string): string =>
   `exists (select from meridian.listed_table where relation = ${rootOf(table)} and tenant_column = '${NO_TENANT}')`
+/** SQL for the referring table of the foreign key `fk`, and all its partitions. */
 const FAMILY = `(select fk.conrelid union select relid::oid from pg_partition_tree(fk.conrelid))`
 
 /** The script is idempotent. */

@@ -8,6 +8,10 @@ import { hasPeriodSql, keyJsonSql } from './key-sql.ts'
 // them. Example: the home deletes a user, but may not delete that user's orders in a tenant that another region owns. So
 // its own cascade skips those orders, and it leaves a tombstone: a replicated row with the deleted key, from which the
 // other region runs the cascade later. In the SQL, `graves` is a JSON array of tombstones.
+//
+// A burial is a row whose deferred trigger tries these cascades at the commit. `stand_in` is the ctid of the deleted row, which
+// is inserted again for a moment so that PostgreSQL's check after SET DEFAULT passes. The setting `meridian.rows` carries it
+// from `begin_cascade` to `end_cascade`. The agent is the process that manages the database, and its role owns these functions.
 
 /** The triggers run as the agent's role. A key must have the same JSON whatever the session has set. */
 const AS_AGENT = `security definer set search_path = pg_catalog, pg_temp set timezone = 'UTC' set intervalstyle = postgres

@@ -8,8 +8,14 @@ import {
 } from '../setting-values.ts'
 import { IS_RELAYED, IS_TENTATIVE, PLAN_ONCE, RECORD_TRIGGER } from './protocol.ts'
 
-// Decides whether a database other than the home accepts a write of global rows tentatively, as part of a mixed transaction
-// (see `protocol.ts`). Otherwise the fence refuses the write, and the proxy replays the transaction at the home.
+// Decides what happens when a transaction writes global rows (such as users) in a database other than the home, which owns
+// them. If the transaction also needs a tenant of this database, it is a mixed transaction, and the write is accepted
+// tentatively: at the commit it is undone here, and sent through the proxy to the home in a two-phase commit (`protocol.ts`).
+// Otherwise the fence (the triggers that refuse writes to tenants that a database does not own) refuses it, and the proxy
+// replays the transaction: it runs the statements again at the home.
+//
+// A gate is an entry of the setting `meridian.gates`, which lists the tenants that the transaction has written. A claim is a
+// global row that reserves a unique value.
 
 /** The script is idempotent. It belongs to the fence, whose functions call it. */
 export const MIXED_ADMISSION_SQL = `

@@ -21,7 +21,17 @@ import {
 } from './protocol.ts'
 import { isSameSignature, requestIdSql, SIGNING_SQL } from './signing-sql.ts'
 
-// The two-phase commit of a mixed transaction, as far as it runs inside the databases. `protocol.ts` has its steps.
+// The two-phase commit of a mixed transaction, as far as it runs inside the databases. A mixed transaction writes a tenant in
+// one database, its origin, and also global rows (such as users), which only another database, the home, may commit. The agent
+// is the process that manages a database.
+//
+// 1. At COMMIT, `commit_mixed` undoes the origin's own (tentative) writes of global rows. It sends them to the proxy in
+//    notices, as a request, together with its claims, the global rows that reserve unique values.
+// 2. The proxy stores the request on another connection (`submit_mixed`).
+// 3. The origin's agent calls `prepare_mixed` at the home, which also inserts a receipt as proof of a later commit there.
+//    The agent prepares that transaction, and stores the result as the vote.
+// 4. `await_vote` sees the vote, and the origin commits with a decision row. `decision_for` then tells the agents to commit
+//    at the home too, and `await_mixed` gives the proxy the outcome. `protocol.ts` has the constants, such as `MIXED`.
 
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 /** The length of a request's part in one notice. */

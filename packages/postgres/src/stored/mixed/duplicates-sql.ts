@@ -4,6 +4,9 @@ import { MIXED } from './protocol.ts'
 // run `INSERT ... ON CONFLICT DO NOTHING` with the slug `summit`. Neither index sees the other row yet, so the home finds the
 // duplicate. One PostgreSQL would have skipped the second row, and the application expects no 23505. So it gets 40001, and its
 // next attempt finds the other row. A write that one PostgreSQL would also have failed with 23505 gets that error.
+//
+// The home is the one database in which all regions reserve their unique values when they commit. A replay is the proxy's own
+// retry of a transaction, which the schema name `MIXED.homeIsMoving` in an error asks for.
 
 /**
  * A setting that is `on` if a write of the transaction might have survived a duplicate. Otherwise it has the start time of the last

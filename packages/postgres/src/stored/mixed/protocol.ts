@@ -11,6 +11,9 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 // 4. The waiting trigger sees the vote, checks the fence again, and lets the transaction commit with a decision row.
 // 5. The agent runs COMMIT PREPARED. If it dies first, the home's agent asks the origin for the decision row.
 //
+// Global rows, such as users, belong to no tenant. Claims are global rows that reserve unique values. The agent is the process
+// that manages a database, and the fence is the check that a database may still write a tenant. The proxy replays a transaction
+// by rolling it back and running its statements again. This file has the names that all of them share.
 // `docs/internals/mixed-transactions.md` explains what happens in moves and takeovers.
 
 /** The settings, SQLSTATEs and queries by which a database and a proxy communicate about mixed transactions. */
@@ -76,7 +79,10 @@ export const RELATION_OF_CHANGE = `format('%I.%I', change ->> 'schema', change -
 export const CLAIM_CHANGES = `'$.changes[*] ? (@.schema == "meridian" && @.table == "claim")'`
 /** SQL: the document of a request changes nothing but claims. */
 export const HAS_ONLY_CLAIMS = `jsonb_path_query_array(document, ${CLAIM_CHANGES}) = document -> 'changes'`
-/** SQL: the home merges all changes of this request (see `claims/write-sql.ts`), so no later one depends on the origin's copy. */
+/**
+ * SQL: all changes of this request are claims that the home accepts even if the origin's replica of them was outdated (see
+ * `../claims/write-sql.ts`). So the commit need not wait until the origin has replicated them.
+ */
 export const IS_MERGED = `not jsonb_path_exists(document, '$.changes[*] ? (!exists(@.writers))')`
 
 /** How the identifiers of Meridian's prepared transactions begin. */

@@ -2,8 +2,11 @@ import { raiseSql } from '../refusals.ts'
 import { WITHDRAWN } from '../setting-values.ts'
 import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
 
-// Records the tentative writes of a mixed transaction (see `protocol.ts`), and applies such changes to a table: backwards at
-// the origin, and forwards at the home.
+// Records and applies the changes that a mixed transaction makes to global rows. A mixed transaction writes a tenant in one
+// database, its origin, and also global rows (such as users), which only another database, the home, may commit. So its writes
+// to the origin's replica of these rows are only tentative. A trigger records them, and at the commit they are applied
+// backwards at the origin, to undo them, and forwards at the home (`protocol.ts`). Claims, the global rows that reserve unique
+// values, are applied by functions of their own.
 //
 // An image is a row as a JSON object, with each value as text. A change has `schema`, `table`, and the images `old` and
 // `new`, of which an insert or a delete has only one. The functions need `FIXED_SETTINGS`, which their callers set.

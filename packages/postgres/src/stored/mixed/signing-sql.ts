@@ -1,12 +1,15 @@
 import { xorSql } from '../../db/password-logs.ts'
 import { PLAN_ONCE } from './protocol.ts'
 
-// Protects the request of a mixed transaction (see `protocol.ts`). It passes through a session of the application, but has whole
-// rows, and the home applies it with the agent's privileges. So the origin encrypts it, and then signs it. Both use HMAC-SHA-256
-// (RFC 2104), which needs no extension, each with a key of its own that is derived from `meridian.mixed_secret`.
+// Encrypts and signs a request: the changes to global rows (such as users) that one database, the origin, sends to the database
+// that owns them, the home, in a two-phase commit (`protocol.ts`). A request passes through a session of the application, but
+// has whole rows, and the home applies it with the privileges of Meridian's own role. So the application must neither read nor
+// forge it. Both steps use HMAC-SHA-256 (RFC 2104), which needs no extension, each with a key of its own that is derived from
+// `meridian.mixed_secret`.
 //
-// A role that runs `pg_dump` can read that secret, and could sign a request of its own. So the id of a request is a digest of its
-// text. Only the transaction that has made this very text inserts a decision row with that id, and the home commits nothing else.
+// A role that runs `pg_dump` can read that secret, and could sign a request of its own. So the id of a request is a digest of
+// its text. The home commits a request only if the origin has committed a row of `meridian.mixed_decision` with that id, and
+// only the transaction that has made this very text inserts one.
 
 /** The length of each key in `meridian.mixed_secret`, which has the present key first, and then the earlier ones. */
 export const KEY_BYTES = 32

@@ -63,8 +63,9 @@ const CATALOG = `${versionsOf(
 const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format(${quoteText(CHANGES[kind])}, ${name})`
 
 /**
- * Finds changes that no stream carries, and puts the copies in doubt: those of this database, and with the same mark those
- * that follow it. See `unproven` in `state.ts`. The script is idempotent.
+ * The script of the check, which is idempotent. `look_for_changes` compares `table_states` with the states in `meridian.seen`,
+ * and `change_of` judges each difference. A doubt is stored in the field `unproven` of this database's copies (`../state.ts`).
+ * The mark of the same transaction carries it to the databases that replicate from this one.
  */
 export const CHANGES_SQL = `
 -- The state of each table at the last check, or as a migration has left it. Two values of relation are placeholders:

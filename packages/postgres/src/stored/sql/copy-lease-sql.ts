@@ -6,7 +6,10 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 // the age of its copies (its replicated ranges of tenants), and read there only while that age is low.
 //
 // A mark is a heartbeat row in a stream, a subscription between two regions. The fence lists the ranges that this database
-// owns, each under a write lease. A purge deletes the rows of a copy that is no longer kept.
+// owns, each under a write lease. A purge deletes the rows of a copy that is no longer kept. A copy lease is a proxy's right to
+// read here for a short time. An echo is a timestamp of this database that a source has sent back in a mark. A receipt is an
+// LSN of a source up to which this database has applied all commits. The checks are the proxy's tests of all this before a
+// read, which an operator can switch off.
 
 const AGE_MS = 2_000
 const POLL_LOCK = BASE_LOCKS + 22
@@ -83,7 +86,10 @@ export const COPY_LEASE = {
   lookUpSql: 'select meridian.find_tenant(query) from pg_catalog.unnest($1::pg_catalog.text[]) query',
 } as const
 
-/** Whether the spans for which the condition holds cover all keys. */
+/**
+ * SQL for whether the rows of `spans` that meet the condition cover all keys. Each spans the hex keys `a` to `b`, and `g` is
+ * the end.
+ */
 const covers = (condition: string): string => `(
   select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
   from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where ${condition}) each)`

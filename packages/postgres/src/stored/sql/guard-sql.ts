@@ -21,8 +21,10 @@ import { NOTE_RESTART, WORKER_RESTART_SQL } from './worker-restart-sql.ts'
 export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hashtext(${stream})`
 
 /**
- * The guard's functions. Sessions in replica mode that are not Meridian's workers get the ordinary ownership check, the
- * fence.
+ * The guard's functions. `own` is the name of the subscription whose worker runs them. A session in replica mode that is no
+ * such worker gets the ordinary check that this database owns the tenant (`replica-write-sql.ts`). A row without a tenant
+ * counts as one of `homeTenant`, the lowest tenant. The source list is a worker's cache of `meridian.copy`
+ * (`source-list-sql.ts`).
  */
 export const guardSql = (type: KeyType): string => `${WORKER_RESTART_SQL}${SOURCE_LIST_SQL}
 -- The name of the subscription that this process works for, if Meridian has created it. Otherwise a dash.

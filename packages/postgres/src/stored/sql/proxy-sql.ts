@@ -5,6 +5,11 @@ import { READERS_SQL } from './readers-sql.ts'
 // Global rows belong to no tenant. Only the home region writes them, and the other regions (readers) replicate them. So a
 // proxy routes a transaction that writes them to the home, and then waits for the readers. Otherwise a client could create
 // a user, and fail a foreign key to that user in its next transaction, in its own region.
+//
+// `readers-sql.ts` has that wait. This file adds the check of a visit: a transaction that was routed to the home, although it
+// has named a tenant that another region may own. `meridian.copy` has the state of the home's rows of that tenant: `leading` if
+// it owns them, `following` if it replicates them, `retired` if it has owned them, and `sealed` if their replication has
+// stopped. A barrier means that the owner had stopped writing at that point, and a `refusal` that a row could not be applied.
 
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 

@@ -3,9 +3,11 @@ import { IS_MIGRATING } from '../fence/migrating.ts'
 import { SKIPS_ORIGINS } from '../fence/origin-sql.ts'
 import { ALLOWS_DDL } from '../setting-values.ts'
 
-// Meridian has two kinds of triggers on each replicated table. The fence refuses writes to tenants that this database does
-// not own. The guard fires only in replica mode, and filters the rows of streams, Meridian's subscriptions to other
-// regions.
+// Checks the ownership of tenants for sessions in replica mode, such as a bulk load.
+//
+// Meridian has two kinds of triggers on each replicated table. The fence refuses writes to tenants that this database does not
+// own. The guard fires only in replica mode, and filters the rows of streams, Meridian's subscriptions to other regions. A
+// claim is a row that reserves a unique value in all regions, and the agent is the process that manages the database.
 
 /**
  * The fence for writers with `session_replication_role = replica`, for which its ordinary triggers do not fire. Without it, a

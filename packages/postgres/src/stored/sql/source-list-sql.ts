@@ -1,9 +1,10 @@
 import { BY_INDEX, COPY_LOCK } from './copy-sql.ts'
 import { HAS_NOTED_RESTART } from './worker-restart-sql.ts'
 
-// Spares an apply worker a query of `meridian.copy` for each transaction, which would be most of the cost of the guard
-// (`guard-sql.ts`). The worker keeps the list of the key ranges that its stream may write. The list only admits rows: for any
-// other key, the guard asks the table.
+// A cache for the guard (`guard-sql.ts`), the replica trigger that applies a tenant's rows only from one subscription (stream).
+// The table `meridian.copy` names that stream for each range of tenant keys, and a query of it for each transaction would be
+// most of the guard's cost. So an apply worker keeps the list of the key ranges that its stream may write. The list only admits
+// rows: for any other key, the guard asks the table.
 //
 // An outdated list would let a former owner overwrite the rows of the new one. So a trigger stores the ID of each transaction that
 // changes the table in a sequence, which is cheap to read, and a list counts only while that value stays the same. A sequence
@@ -28,7 +29,9 @@ const boundOf = (key: string): string => `('x' || encode(${key}, 'hex'))`
 /** SQL: the list of this session is valid for the stream `own`. Evaluate it under the lock of the stream. */
 export const HAS_SOURCE_LIST = `current_setting('${LIST_VERSION}', true) = concat(own, ' ', ${WRITER})`
 
-/** SQL: the key is in one of the ranges of the list. */
+/**
+ * SQL: the key is in one of the ranges of the list. Starts and ends alternate, so it then has an odd number of bounds up to it.
+ */
 export const isInSourceList = (key: string): string =>
   `width_bucket(${boundOf(key)} collate "C", string_to_array(current_setting('${LIST}', true), ' ')) % 2 = 1`
 

@@ -1,8 +1,10 @@
-// Records where an apply worker may have skipped transactions, for as long as no mark can show that.
+// Records where an apply worker may have skipped transactions, so that a failover can list them as lost. Each source sends
+// marks (numbered heartbeat rows), and a missing mark normally reveals such a gap. This record covers the time until the next
+// mark.
 //
 // Example: eu-west has applied up to LSN 700 of us-east when its worker disconnects. A clone of eu-west reads the
 // replication slot up to 800. The next worker then begins with the commit at 900, and eu-west takes over before the next
-// mark (numbered heartbeat row) arrives. A slot has one reader at a time, so only a restart of the worker can leave such a
+// mark arrives. A slot has one reader at a time, so only a restart of the worker can leave such a
 // hole. The record says that nothing was applied between 700 and 900, and us-east lists those commits as lost too.
 
 export const ORIGIN_PROGRESS = 'pg_catalog.pg_replication_origin_progress(text, boolean)'

@@ -1,4 +1,7 @@
-// Keeps mixed transactions committing during a rolling upgrade from release 0.7.0 (see `mixed/protocol.ts`).
+// Keeps mixed transactions committing during a rolling upgrade from release 0.7.0. A mixed transaction writes a tenant in one
+// database, its origin, and also global rows (such as users), which only another database, the home, may commit. The origin's
+// agent (the process that manages it) sends the changes to the home as a signed request, in JSON (`../mixed/protocol.ts`). Its
+// parents are the global rows to which its foreign keys refer, and its claims are the rows that reserve unique values.
 //
 // A request of 0.7.0 has another signature, and lists its parents as queries, in the field `parents`. A home of 0.7.0 runs these
 // queries, and checks no foreign key without them. A later home never runs them, but compares them with its own.
