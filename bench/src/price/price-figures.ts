@@ -1,4 +1,7 @@
-// Turns `price.jsonl` into text, for the documents and for the terminal.
+// Turns `price.jsonl`, the results of `meridian bench price`, into tables for the documents and the terminal. That file has a
+// line for each part (one measurement, such as `cpu`) and each release: `checkout` is this source tree, and `previous` is the
+// release before it. `ROWS` in price-rows.ts says what each figure is divided by (`beside`), and which value it should reach
+// (`aim`).
 import { markdownTable } from '../documents/markdown-table.ts'
 import { atCommit, figure, linesOf, runText } from '../speed-line.ts'
 import { verdictOf } from '../verdict.ts'
@@ -44,6 +47,7 @@ function cellOf(lines: Lines, release: ReleaseName, { part, figure: name, beside
 const cellText = ({ value, ratio }: Cell): string =>
   `${shown(value)}${ratio === undefined ? '' : ` (${ratio.toFixed(2)}x)`}`
 
+/** The last two cells of a row. They are empty without an aim, or if the aim was set against another previous release. */
 function judge(lines: Lines, row: Row): readonly [aim: string, verdict: string] {
   const { aim, beside, isMoreBetter = false } = row
   const previous = versionOf(lines, 'previous') ?? AIMS_BASELINE
@@ -98,7 +102,7 @@ export function priceHeadline(jsonl: string | undefined): string {
   )
 }
 
-/** One paragraph for each breakdown of a part that has missed an aim, with its first entries. */
+/** For each part that has missed an aim, the first entries of its breakdowns, such as the CPU time by kind of process. */
 export function missedAims(jsonl: string): string[] {
   const { lines } = linesOf<PriceLine>(jsonl, 'price')
   const missed = ROWS.filter((row) => judge(lines, row)[1] === 'not met').map(({ part }) => part)

@@ -1,6 +1,7 @@
-// The lines of `price.jsonl`: one for each part of the benchmark and each release.
+// The format of `price.jsonl`, in which `meridian bench price` stores what Meridian costs in CPU time, latency and pauses. It
+// has one line for each part and each release. A part is one measurement, which the file of its name in parts/ explains.
 
-/** The parts, in the order in which they run. The first three need the machine without the cluster that the others share. */
+/** The parts, in the order in which they run. The first three run before the cluster that the others share has started. */
 export const PARTS = [
   'fence',
   'update',
@@ -16,6 +17,7 @@ export const PARTS = [
 ] as const
 export type PartName = (typeof PARTS)[number]
 
+/** `checkout` is this source tree, and `previous` is the release before it. */
 export const RELEASES = ['previous', 'checkout'] as const
 export type ReleaseName = (typeof RELEASES)[number]
 

@@ -1,3 +1,7 @@
+// The rows of the table that `meridian bench price` prints, each with its aim: the value that Meridian should reach. A part is
+// one measurement, which the file of its name in parts/ explains. In the titles, a claim is the row that reserves a unique
+// value in all regions, the home is the region that writes claims and global rows, and the fence is the triggers that refuse
+// writes to tenants that a database does not own. A distant write is for a tenant of another region.
 import type { PartName } from './price-lines.ts'
 
 /** One row of the price table. */

@@ -1,3 +1,6 @@
+// `meridian bench price` measures what Meridian costs in CPU time, latency and pauses. It runs each part (one measurement, in
+// parts/) for two releases, the previous one and this checkout, and prints a table. The results go to `price.jsonl` after each
+// part. A run with `--only` or `--release` replaces only its own lines there.
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -46,6 +49,7 @@ export interface PriceOptions {
 const run = promisify(execFile)
 /** The parts that compare with PostgreSQL behind PgBouncer. */
 const WITH_PLAIN: readonly PartName[] = ['cpu', 'standby']
+/** Adapts a part that needs the shared three-region cluster, which starts when the first such part asks for it. */
 const inCluster =
   (measure: (trial: Trial, cluster: Cluster) => Promise<Measured>): Part<Cluster>['measure'] =>
   async (trial, cluster) =>
@@ -142,6 +146,7 @@ async function requirePrograms(parts: readonly PartName[]): Promise<void> {
     )
 }
 
+/** Unpacks a release if necessary. `home` is the folder of its sources. */
 async function prepare(
   release: ReleaseName,
 ): Promise<Pick<PriceLine, 'release' | 'version' | 'commit'> & { home: string }> {

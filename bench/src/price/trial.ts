@@ -1,19 +1,22 @@
+// A trial is the run of `meridian bench price` for one release. Each part (one measurement, in parts/) gets its settings.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pollUntil, systemClock } from '@meridian/loop'
 import { MeridianError } from '@meridian/topology'
 
+/** How long and how often the parts measure. `--quick` chooses `QUICK` instead of `FULL`. */
 export interface Sizes {
   readonly idleSeconds: number
   /** The length of one run of pgbench. */
   readonly loadSeconds: number
   /** How often Meridian and plain PostgreSQL take turns. */
   readonly turns: number
-  /** The samples of a distant write, of a global write, and of a claimed insert. */
+  /** The samples of each kind of write that crosses the WAN: to another region's tenant, to a global row, of a unique value. */
   readonly writes: number
   /** The moves in each direction. */
   readonly moves: number
+  /** The samples of a commit in the global tier. */
   readonly commits: number
-  /** How often a whole table is updated, with and without claims. */
+  /** How often a whole table is updated, with and without the triggers that keep values unique in all regions. */
   readonly updates: number
   readonly migrations: number
 }

@@ -1,3 +1,6 @@
+// The part `claims` of `meridian bench price`. A claim is a row with the hash of a value that must be unique among all tenants,
+// here `orders.reference`. It commits at the home, the region that writes global rows, so an insert in another region waits for
+// the WAN. This measures that wait in round trips, and how the rate of such inserts grows from 8 to 64 clients.
 import { randomUUID } from 'node:crypto'
 import { value } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
@@ -39,6 +42,7 @@ export async function measureClaims(trial: Trial, cluster: Cluster): Promise<Mea
   const warmed = (await Promise.allSettled(sessions.map(insertOrder))).filter(({ status }) => status === 'fulfilled')
   const few = await load(trial, cluster, sessions.slice(0, FEW_CLIENTS))
   const many = await load(trial, cluster, sessions)
+  // The 1 is the insert whose statements were logged.
   const acknowledged = inserts.length + 1 + warmed.length + few.acknowledged + many.acknowledged
   const stored = Number(await value(first, `select count(*) from orders where tenant_id = ${TENANTS.distant}`))
   if (stored < acknowledged) throw new Error(`${acknowledged} inserts were acknowledged, but ${stored} are stored`)

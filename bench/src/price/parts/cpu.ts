@@ -1,3 +1,6 @@
+// The part `cpu` of `meridian bench price`: the CPU time and the latency of a transaction in the tenant's own region. It
+// compares two stacks (sets of processes): Meridian, and plain PostgreSQL with PgBouncer and a subscriber. The load `claim` is
+// a write that adds a value that must be unique among all tenants, for which Meridian also stores a claim, a row with its hash.
 import { median, numbered, total } from '../amounts.ts'
 import type { Amounts, Measured } from '../price-lines.ts'
 import { openPlainStack } from '../rig/plain-stack.ts'
@@ -14,13 +17,13 @@ const LOGIN_SECONDS_MAX = 8
 const WARM_UP_TURNS = 2
 
 interface Turn {
-  /** The CPU time of one transaction with eight clients, by kind of process. */
+  /** The CPU time of one transaction with eight clients, above the idle level, by kind of process. */
   readonly cpuUs: Amounts
   /** The median latency of a single client. */
   readonly latencyMs: number
 }
 
-/** Measures local reads, and local writes without and with a claim. Meridian and plain PostgreSQL take turns, so a slow minute affects both. */
+/** Runs each load on both stacks. They take turns, so a slow minute of the machine affects both. */
 export async function measureCpu(trial: Trial, cluster: Stack): Promise<Measured> {
   const { loadSeconds, turns, progress } = trial
   await using plain = await openPlainStack(trial)
@@ -64,6 +67,7 @@ async function takeTurn(trial: Trial, stack: Stack, idle: CpuUse, script: string
   ])
   const count = within(transactions, used).length
   await catchUpMs(trial, stack)
+  // If no transaction had ended when the measurement began, the CPU time includes logins. Repeat with more time for them.
   if (count === 0 || !transactions.some(({ atMs }) => atMs < used.fromMs)) {
     if (loginSeconds >= LOGIN_SECONDS_MAX)
       throw new Error('the sessions were too slow to log in; run the benchmark on a quiet machine')

@@ -1,4 +1,6 @@
-// Counts the instructions of one backend for a TPC-B transaction with Callgrind. Load on the machine does not change them.
+// The part `fence` of `meridian bench price`. The fence is Meridian's triggers, which refuse writes to tenants that the
+// database does not own. Callgrind counts the instructions of one backend for a TPC-B transaction, with and without the fence.
+// Unlike CPU time, that count does not depend on the load of the machine.
 import { mkdtempDisposable, readFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,6 +14,7 @@ import { openSession } from '../rig/sessions.ts'
 import type { Trial } from '../trial.ts'
 
 const [WARM_UP, COUNTED] = [15, 40]
+/** The fence accepts writes only during a lease. No agent runs here to renew it, so it must outlast the measurement. */
 const LEASE_MS = 3_600_000
 /** Callgrind resets its counter when the backend calls the first of these functions, and writes it out at the second. */
 const [START, STOP] = ['pg_postmaster_start_time', 'pg_conf_load_time']
@@ -69,12 +72,13 @@ async function createDatabases(trial: Trial, server: PlainServer): Promise<void>
     await db.query(`${SCHEMA}; set search_path = pg_catalog`)
     if (database === 'plain') continue
     await release.install(db, release.tablesFile.parse(TABLES), { keyType: 'bigint', adopt: false })
+    // Do what an agent would: make this database the owner of all tenants, and give it a lease.
     await release.openShards(db, [{ id: parseShardId('1.0'), range: EVERY_KEY, token: token(1, 1) }], () => LEASE_MS)
     await release.renewLeases(db, () => LEASE_MS, 0)
   }
 }
 
-/** Each branch is a tenant. As in most transactions of pgbench, the account, the teller and the branch belong to three. */
+/** Each branch is a tenant. As in most transactions of pgbench, the account, the teller and the branch are of three tenants. */
 async function tpcB(db: Database, turn: number): Promise<void> {
   const account = (turn % 10) * 1000 + ((turn * 37) % 1000) + 1
   const teller = ((turn + 1) % 10) * 10 + (turn % 7) + 1

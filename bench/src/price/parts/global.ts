@@ -1,3 +1,6 @@
+// The part `global` of `meridian bench price`: the latency of an update of a global row, in WAN round trips. A global row, such
+// as a user, belongs to no tenant. Only one region, the home (`near`), writes it, and the others have copies. After each
+// update, this also checks that the applications in `near` and in another region (`far`) read the new value.
 import { value } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
 import { median, numbered, tally } from '../amounts.ts'
@@ -19,7 +22,7 @@ export async function measureGlobal(trial: Trial, cluster: Cluster): Promise<Mea
   using near = await openSession(cluster.near.app)
   using far = await openSession(cluster.far.app)
   for (const db of [near, far]) await loginsIn(db)
-  // A copy counts as unused once its database has had no session for 30 seconds.
+  // The third region declares its copy unread once its database has had no session for 30 seconds. Measure only after that.
   const unused = 'select array(select node from meridian.unread_copy)::text'
   const expected = `{${agentOf(cluster.farthest)}}`
   await until(

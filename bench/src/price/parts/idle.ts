@@ -1,3 +1,5 @@
+// The part `idle` of `meridian bench price`: the CPU time, gRPC traffic and SQL statements of three regions without load. The
+// statements that count are those of the agents, the processes that each manage one database.
 import { scaled, tally, total } from '../amounts.ts'
 import type { Measured } from '../price-lines.ts'
 import type { Cluster } from '../rig/cluster.ts'
@@ -8,6 +10,7 @@ import { loggedStatements } from '../rig/statement-log.ts'
 import { rest } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
+/** Proxies log in with the agents' role too. Their `application_name` tells them apart. */
 const PROXY_APPLICATIONS = /^meridian (proxy|logins)/
 
 /** Measures a cluster whose application has one open session, and sends nothing. */

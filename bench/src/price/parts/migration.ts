@@ -1,3 +1,5 @@
+// The part `migration` of `meridian bench price`. `meridian schema run` pauses all writes while it commits a schema change in
+// every region. This measures that pause as an application sees it, and the duration of the whole command.
 import { codeOf } from '@meridian/topology'
 import { SHOP } from '../../postgres/shop.ts'
 import { median, numbered } from '../amounts.ts'
@@ -10,7 +12,7 @@ import { TENANTS } from '../rig/workload.ts'
 import { lengthMs, rest } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
-/** With these, a proxy gives up a write that it has held for too long. */
+/** The SQLSTATEs with which a proxy fails a write that has waited too long for the end of a pause. The writer retries. */
 const RETRIED = ['57P03', '40001']
 
 /**
@@ -20,6 +22,7 @@ const RETRIED = ['57P03', '40001']
 export async function measureMigration(trial: Trial, cluster: Cluster): Promise<Measured> {
   await copyGlobalRowsEverywhere(trial, cluster)
   const tripMs = await roundTripMs(trial, cluster, cluster.farthest)
+  // The database name `shop/41` ties the session to tenant 41.
   using writer = await openSession({ ...cluster.app, database: `${SHOP}/${TENANTS.marker}` })
   const write = (): Promise<void> =>
     insertPayment(writer, TENANTS.marker).catch((error: unknown) => {

@@ -1,3 +1,5 @@
+// The part `pause` of `meridian bench price`: for how long a tenant's writes wait while it moves to another region. The writer
+// stays in the region `near`. So a move to `far` is "away" from it, and the move back is "towards" it.
 import { value } from '@meridian/postgres'
 import { SHOP } from '../../postgres/shop.ts'
 import { median, numbered, tally, total } from '../amounts.ts'
@@ -15,6 +17,7 @@ import type { Period, Trial } from '../trial.ts'
 /** Moves a tenant back and forth under one writer. A pause is the longest time between two acknowledged writes. */
 export async function measurePause(trial: Trial, cluster: Cluster): Promise<Measured> {
   const { moves, progress } = trial
+  // The database name `shop/42` ties the session to tenant 42.
   using writer = await openSession({ ...cluster.app, database: `${SHOP}/${TENANTS.moving}` })
   const write = (): Promise<void> => insertPayment(writer, TENANTS.moving)
   let acknowledged = 0
@@ -29,7 +32,7 @@ export async function measurePause(trial: Trial, cluster: Cluster): Promise<Meas
     progress(`to ${target.id}: ${lengthMs(pause)} ms`)
     return pause
   }
-  // The first two moves warm up, so the log of statements slows no move that is timed.
+  // The first two moves are not timed. They warm up, and logging statements would slow a move down.
   const statements = await loggedStatements(trial, cluster, () => move(cluster.far))
   await move(cluster.near)
   const [away, towards]: [Period[], Period[]] = [[], []]

@@ -1,3 +1,6 @@
+// The part `standby` of `meridian bench price`: how fast logical replication applies writes, with Meridian's triggers and in
+// plain PostgreSQL. The load `claim` is a write that adds a value that must be unique among all tenants. Meridian then
+// replicates one more row, the claim, which has the hash of that value.
 import { median, numbered } from '../amounts.ts'
 import type { Amounts, Measured } from '../price-lines.ts'
 import { openPlainStack } from '../rig/plain-stack.ts'
@@ -31,9 +34,10 @@ export async function measureStandby(trial: Trial, cluster: Stack): Promise<Meas
   return { figures, breakdowns }
 }
 
+/** Blocks the subscriber, builds up a backlog, and returns how many of its transactions are then applied in a second. */
 async function applyRate(trial: Trial, stack: Stack, script: string): Promise<number> {
   await catchUpMs(trial, stack)
-  // The agent ends a transaction that holds up a stream for 10 seconds, so a turn must be shorter.
+  // Meridian's agent ends a transaction that blocks replication for 10 seconds, so a turn must be shorter.
   await stack.subscriber.query('begin; lock table accounts in share mode')
   const backlog = await runScript(trial, stack.app, script, [`--client=${CLIENTS}`, `--time=${trial.loadSeconds}`])
   if (backlog.length === 0) throw new Error('no write has committed; run the benchmark on a quiet machine')

@@ -1,4 +1,6 @@
-// Measures what a claimed unique column costs an UPDATE that does not change it.
+// The part `update` of `meridian bench price`: what a claimed column costs an UPDATE that does not change it. A column is
+// claimed if triggers record the hash of each value in `meridian.claim`, to keep it unique in all regions. Both measured
+// databases have the fence, the triggers that refuse writes to tenants that a database does not own.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -50,7 +52,8 @@ async function createDatabase(trial: Trial, { superuser }: PlainServer, database
   const claims = database === 'claimed' ? CLAIMS_ON : undefined
   await install(db, tablesFile.parse(TABLES), { keyType: 'bigint', adopt: true, claims })
   if (claims === undefined) return
-  // No agent runs here. At its start, it would create the triggers and the key of the hashes, and find no values to claim.
+  // No agent runs here, so do what one would at its start: create the triggers, store the key of the hashes (the row with an
+  // empty index name), and record that all existing values have claims (`is_filled`).
   const file = pathToFileURL(join(trial.home, 'packages/postgres/src/setup/install/claims.ts'))
   const { refreshClaimed } = (await import(file.href)) as { refreshClaimed: (db: Database) => Promise<void> }
   await refreshClaimed(db)
@@ -62,6 +65,7 @@ async function createDatabase(trial: Trial, { superuser }: PlainServer, database
 /** The backend's CPU time for an update of all rows, including its commit. */
 async function updateCpuMs(db: Database): Promise<number> {
   const pid = await value<number>(db, 'select pg_backend_pid()')
+  // The first field of `schedstat` is the time on a CPU, in nanoseconds.
   const usedMs = (): number => Number(readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[0]) / 1e6
   await db.query('vacuum contacts')
   const beforeMs = usedMs()

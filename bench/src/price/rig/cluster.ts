@@ -1,4 +1,6 @@
-// Runs `meridian up --postgres` of a release, and reaches it only from outside: by its files, its ports and its API.
+// The three-region cluster on which most parts of `meridian bench price` run. This starts `meridian up --postgres` of the
+// measured release, which may be an older one, and so reaches it only from outside: by its files, its ports and its API. An
+// agent is the process that manages a region's database. Global rows, such as users, belong to no tenant.
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -52,7 +54,7 @@ export interface Cluster extends Stack, AsyncDisposable {
   readonly regions: readonly Region[]
   /** The region that leads the global tier and owns all tenants but one. */
   readonly near: Region
-  /** The standby of `near`, and the owner of the distant tenant. */
+  /** The standby of `near`, and the owner of the one other tenant, `TENANTS.distant`. */
   readonly far: Region
   /** The region that is farthest from `near`. At first it has no rows. */
   readonly farthest: Region
@@ -68,7 +70,10 @@ const newOperation = (): OperationId => operationId(`bench-${randomUUID()}`)
 /** The id of a region's agent. */
 export const agentOf = ({ id }: Region): string => `${id}-${SHOP}-agent`
 
-/** Starts three regions with the ordinary schema, and moves one tenant away, so that the proxies have to check reads. */
+/**
+ * Starts three regions with the schema of workload.ts, and moves one tenant to `far`. With two owners, the proxies must check
+ * that a read sees a current copy, as in a real deployment.
+ */
 export async function openCluster(trial: Trial): Promise<Cluster> {
   const { home, basePort, signal } = trial
   await using open = new AsyncDisposableStack()
@@ -128,6 +133,7 @@ async function addOrdinarySchema(trial: Trial, cluster: Omit<Cluster, keyof Asyn
   await until(trial, 'the standby of the new tables', () => hasCompleteCopies(far.admin))
 }
 
+/** Waits until the region's agent has stored a claim (a hash that reserves a unique value) for each existing value. */
 function untilClaimed(trial: Trial, { id, admin }: Region): Promise<void> {
   const sql = `select bool_and(is_filled) and bool_or(name = 'orders_reference_key') from meridian.claimed_index`
   return until(trial, `the claims in ${id}`, async () => (await value(admin, sql)) === true)
@@ -166,7 +172,7 @@ async function openRegion(
   return { id, app, admin, url, peers, globalEtcd, logs: join(data, 'state', id, 'logs') }
 }
 
-/** Runs SQL in one transaction with `schema run` of the measured release, which uses the links of the given region. */
+/** Runs SQL in one transaction with `schema run` of the measured release, with the network delays of the given region. */
 export async function runMigration(
   trial: Trial,
   { id }: Region,

@@ -1,3 +1,5 @@
+// Starts single PostgreSQL servers outside the cluster, for the parts of `meridian bench price` that compare with plain
+// PostgreSQL, or that measure Meridian's triggers without its processes.
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
@@ -11,10 +13,10 @@ import type { PgbenchTarget } from '../../postgres/pgbench.ts'
 import { until } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
-/** The ports of a fourth region are free, because the cluster has three. */
+/** A port that the cluster does not use. Each of its three regions has 100 ports, counted from `basePort`. */
 export const sparePort = ({ basePort }: Trial, index: number): number => basePort + 300 + index
 
-/** The package `@meridian/postgres` of the measured release, with which a part installs that release's fence. */
+/** The package `@meridian/postgres` of the measured release, whose sources are in `home`. It installs that release's triggers. */
 export const postgresPackageOf = async ({ home }: Trial): Promise<typeof Postgres> =>
   (await import(pathToFileURL(join(home, 'packages/postgres/src/index.ts')).href)) as typeof Postgres
 

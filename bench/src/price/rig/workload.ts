@@ -1,4 +1,5 @@
-// The schema and the statements of the benchmark. It extends the sample shop of `meridian up --postgres`.
+// The schema and the pgbench scripts of `meridian bench price`. They extend the sample shop of `meridian up --postgres`, which
+// has the tables `accounts` and `payments`.
 import { mkdtempDisposable, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { value } from '@meridian/postgres'
@@ -8,7 +9,10 @@ import type { PgbenchTarget } from '../../postgres/pgbench.ts'
 import { until } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
-/** Tenants 1 to 40 take the load, and stay in the first region. */
+/**
+ * Tenants 1 to 40 take the load, and stay in the first region. Three others have special uses: a row of `marker` shows how far
+ * replication has got, `moving` moves back and forth, and `distant` belongs to the second region.
+ */
 export const TENANTS = { marker: 41, moving: 42, distant: 57 } as const
 
 /** Adds what ordinary schemas have: the global table `users`, a UUID key without a default, and unique columns. */
@@ -37,7 +41,10 @@ const UPDATE = 'update accounts set balance = balance + 1 where tenant_id = :ten
 const INSERT_ORDER = `insert into orders (id, tenant_id, account, reference, amount)
   values (gen_random_uuid(), :tenant, :id, gen_random_uuid()::text, 1);\n`
 
-/** Scripts of pgbench. `write` adds no unique value that needs a claim, and `claim` adds one. */
+/**
+ * Scripts of pgbench. `claim` adds a value that must be unique among all tenants, which Meridian reserves with an extra row, a
+ * claim. `write` adds no such value.
+ */
 export const SCRIPTS: Readonly<Record<'read' | 'write' | 'claim' | 'distant', string>> = {
   read: `${RANDOM_ROW}select balance from accounts where tenant_id = :tenant and id = :id;\n`,
   write: `${RANDOM_ROW}begin;\n${UPDATE}insert into payments (tenant_id, account, amount) values (:tenant, :id, 1);\ncommit;\n`,
@@ -47,7 +54,7 @@ export const SCRIPTS: Readonly<Record<'read' | 'write' | 'claim' | 'distant', st
 
 /** Meridian or plain PostgreSQL, as far as the two are measured alike. */
 export interface Stack {
-  /** The processes that all its others descend from. */
+  /** The ids of the processes from which all others descend. The CPU time of these process trees is measured. */
   readonly roots: readonly number[]
   /** How the application logs in. */
   readonly app: PgbenchTarget
@@ -79,6 +86,7 @@ export async function runScript(
     .split('\n')
     .filter(Boolean)
     .map((line) => {
+      // A line of pgbench's log is: client, transaction, latency in µs, script, and the end as seconds and µs since 1970.
       const [, , tookUs, , seconds, us] = line.split(' ')
       return { atMs: 1000 * Number(seconds) + Number(us) / 1000, tookMs: Number(tookUs) / 1000 }
     })
