@@ -1,3 +1,6 @@
+// Restores redundancy after a region has been lost for long. A range of tenants has standby regions, which keep copies of it,
+// and may list replacement regions (`spares`). This loop runs in the server that is elected as failover controller. Every 10
+// seconds, it commits the next batch of replacements that spare-plan.ts chooses.
 import type { Clock, Logger } from '@meridian/loop'
 import type { Leadership } from '@meridian/store'
 import { isMeridianError, MeridianError, operationId, poolObjection, sitesOf } from '@meridian/topology'
@@ -13,10 +16,11 @@ const EVERY_MS = 10_000
 export interface SpareKeeperOptions {
   readonly view: Pick<GlobalView, 'ranges' | 'regions' | 'revision'>
   readonly ownership: Pick<OwnershipService, 'mutate'>
+  /** Watches the lease of each region: its time-limited right to write. */
   readonly authority: Pick<Authority, 'regions'>
   /** How long a standby region may be away before it is replaced, ms. */
   readonly replaceAfterMs: number
-  /** Absent: no pools are checked. */
+  /** The nodes of a region, by which one without a database for a range is passed over. Absent: that is not checked. */
   readonly nodesOf?: NodesOf
   readonly clock: Clock
   readonly log: Logger
@@ -43,6 +47,7 @@ async function replaceNext(
   leadership: Leadership,
   signal: AbortSignal,
 ): Promise<void> {
+  // A sight is the last known state of a region's lease. `stillMs` is for how long that lease has not changed.
   const sights = new Map(authority.regions().map((sight) => [sight.region, sight]))
   const step = nextReplacement({
     ranges: view.ranges.list(),
@@ -66,6 +71,7 @@ async function replaceNext(
     },
     signal,
     {
+      // The etcd transaction commits only while this process is still the elected one.
       guards: [{ kind: 'create-revision', key: leadership.guard.key, equals: leadership.token }],
       operations: () => [],
       refusal: () => new MeridianError('LEADERSHIP_LOST', 'This process is no longer the failover controller.'),

@@ -1,15 +1,18 @@
+// Chooses new standby regions for ranges of tenants whose standby is lost, from each range's list of replacement regions
+// (`spares`). For example, with the standby eu-west and the spares [us-west], us-west takes the place of a lost eu-west.
+// spare-keeper.ts calls this regularly, and commits the result.
 import { mayHold, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
 import type { Assignment, KeyspaceName, RangeDescriptor, RegionId, SiteOf } from '@meridian/topology'
 
 export interface SpareWorld {
   readonly ranges: readonly RangeDescriptor[]
-  /** The region has been without its authority for so long that nobody waits for it. */
+  /** The region has been without its lease, the right to write, for so long that nobody waits for it. */
   readonly isLost: (region: RegionId) => boolean
-  /** The region may get copies. */
+  /** The region is healthy: it renews its lease. */
   readonly isFit: (region: RegionId) => boolean
   /** The region has nodes that the range may use. Default: true. */
   readonly hasPool?: (region: RegionId, range: RangeDescriptor) => boolean
-  /** Default: each region is a site of its own. */
+  /** A region's site, such as a data center, whose regions can be lost together. Default: each region is a site of its own. */
   readonly siteOf?: SiteOf
 }
 
@@ -35,7 +38,7 @@ export function nextReplacement({
     const [first] = found
     if (found.length === OWNERSHIP_BATCH_MAX) break
     if (spares.length === 0 || (first !== undefined && first.range.keyspace !== keyspace)) continue
-    // A transfer keeps its range, and a takeover comes first.
+    // Leave a range alone during a planned change of its owner. If the owner is unhealthy, a failover comes first.
     if (status === 'moving' || status === 'frozen' || !isFit(owner)) continue
     const free = spares.filter(
       (region) =>
@@ -46,6 +49,7 @@ export function nextReplacement({
         hasPool(region, range),
     )
     const isOutside = (region: RegionId): boolean => siteOf(region) !== siteOf(owner)
+    // If no remaining standby would survive the loss of the owner's site, prefer replacements at other sites.
     if (!standbys.some((standby) => isOutside(standby) && !isLost(standby)))
       free.sort((a, b) => Number(isOutside(b)) - Number(isOutside(a)))
     const next = standbys.map((standby) => (isLost(standby) ? (free.shift() ?? standby) : standby))

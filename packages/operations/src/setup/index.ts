@@ -1,3 +1,5 @@
+// The decisions of `meridian init`, `join` and `machine restore`: which steps a machine needs, and in which order. The commands
+// in packages/cli/src/commands/cluster gather the facts, and supply the code of each step.
 /** @internal */
 export { joinerOf, siteBeside } from './joiner.ts'
 /** @internal */

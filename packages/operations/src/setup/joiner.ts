@@ -1,4 +1,6 @@
-// Decides from the options, the token and the topology which machine of the cluster `meridian join` sets up.
+// Decides which machine of the cluster `meridian join` sets up: the first host of a new region, a further host (h2, h3, ...) of
+// an existing one, a witness (a region that only votes), or a machine that the token names. It goes by the options, by the
+// token's grant (what its holder may become), and by the topology, which lists the cluster's regions and machines.
 import { regionOf, siteName } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
 import type { Grant } from '@meridian/deploy/certs'
@@ -8,7 +10,7 @@ import type { RegionId } from '@meridian/topology'
 /** A machine of the cluster, and how the others reach it. */
 export interface MachineAddress {
   readonly region: RegionId
-  /** A witness has none. */
+  /** Its name within the region, such as `h1`. A witness has none. */
   readonly host?: string | undefined
   readonly address: string
 }
@@ -28,10 +30,10 @@ export interface Wishes {
 }
 
 /**
- * Who this machine becomes.
+ * Returns the machine that this one becomes.
  *
- * @param before what it is already
- * @param grant of a token that it has not used yet
+ * @param before what an earlier `init` or `join` has made of it
+ * @param grant that of the token, unless this machine has used the token already
  * @throws MeridianError INVALID_ARGUMENT if the wishes contradict these
  */
 export function joinerOf(
@@ -66,7 +68,7 @@ export function joinerOf(
   return { region, host: witness ? undefined : `h${n}`, address: wishes.address, witness }
 }
 
-/** Returns the site that `--beside` names. @throws MeridianError REGION_UNKNOWN, INVALID_ARGUMENT */
+/** Returns the site (data center) of the region that `--beside` names. @throws MeridianError REGION_UNKNOWN, INVALID_ARGUMENT */
 export function siteBeside(topology: Topology, region: RegionId, beside: RegionId | undefined): string | undefined {
   if (beside === undefined) return undefined
   if (beside === region)

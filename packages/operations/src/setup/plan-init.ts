@@ -1,3 +1,7 @@
+// The steps of `meridian init`, which founds a cluster on this machine, and puts a running database behind Meridian. The
+// database gets its fence: triggers that refuse writes to tenants that it does not own. Its keyspace (its tenants, under a name
+// such as `shop`) is open once this region owns it. The topology lists the cluster's regions, machines and databases, and a
+// context saves the cluster's address and certificate for later commands.
 import { stepIf } from './steps.ts'
 import type { Step } from './steps.ts'
 
@@ -17,6 +21,7 @@ export interface InitFacts {
   readonly files: Readonly<Record<'rootKey' | 'users' | 'contexts', string>>
 }
 
+/** The code of the steps, from the package `cli`. A `Stop` is the reason why a person must act before the command goes on. */
 export interface InitActions<Stop> {
   readonly adoptDatabase: () => Promise<Stop | undefined>
   readonly writeLogins: () => Promise<void>

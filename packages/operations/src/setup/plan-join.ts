@@ -1,3 +1,7 @@
+// The steps of `meridian join`, which adds a machine, and often a database, to a cluster's topology: its list of regions,
+// machines and databases. A node pool is the databases that serve the same tenants, one in each region. The fence is the
+// triggers that refuse writes to tenants that a database does not own. A witness is a region that only votes. A successor is an
+// empty machine that takes the name of a lost one. A site is a data center, which several regions can share.
 import type { Topology } from '@meridian/deploy'
 import type { PoolName, RegionId } from '@meridian/topology'
 import type { MachineAddress } from './joiner.ts'
@@ -23,10 +27,11 @@ export interface JoinFacts {
   readonly wantsStandby: boolean
   /** Describes how the processes are started on this machine. */
   readonly service: string
-  /** The file of the user's contexts. */
+  /** The file of the user's contexts, which save a cluster's address and certificate for later commands. */
   readonly contexts: string
 }
 
+/** The code of the steps, from the package `cli`. A `Stop` is the reason why a person must act before the command goes on. */
 export interface JoinActions<Stop> {
   readonly useToken: () => Promise<void>
   readonly renewOperator: () => Promise<void>

@@ -1,4 +1,6 @@
-// Where a database stands in the topology. A site is a data center, which several regions share if it has several database servers.
+// Questions that `meridian join` asks of the topology, the cluster's list of regions and databases. A node pool is the
+// databases that serve the same tenants. A site is a data center, which several regions share if it has several database
+// servers.
 import { regionOf, siteName } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
 import type { PoolName, RegionId } from '@meridian/topology'
@@ -18,7 +20,7 @@ export function neighboursOf(topology: Topology, region: RegionId): RegionId[] {
   return topology.regions.flatMap((each) => (each.id !== region && siteName(each) === site ? each.id : []))
 }
 
-/** Whether a database is the first of its node pool at a second site, and so the first that can protect the others. */
+/** Whether a database is the first of its node pool at a second site, and so the first that survives the loss of the others. */
 export function opensSecondSite(topology: Topology, { region, pool }: DatabasePlace): boolean {
   const peers = topology.regions.filter(
     ({ id, postgres }) => id !== region && postgres?.some((each) => each.pool === pool),

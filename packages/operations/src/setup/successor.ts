@@ -1,4 +1,6 @@
-// What the cluster has lost with a machine, and so what its successor, an empty machine that takes its name, has to replace.
+// What the cluster has lost with a machine, and so what its successor, an empty machine that takes its name, has to replace. A
+// machine can run its region's member of the global etcd (the voter), and members of the region's own etcd (the store).
+// `meridian join` and `meridian machine restore` plan their steps by these answers.
 import { etcdMembersIn, regionOf } from '@meridian/deploy'
 import type { RenderedMember, Topology } from '@meridian/deploy'
 import { nameOf, placeOf } from '@meridian/deploy/certs'

@@ -1,3 +1,6 @@
+// Warns in the dry run of a tenant's move about writes that would begin to cross the WAN. A claim is a row that reserves a
+// value of a unique index, such as an email address, in all regions. It commits at the home, the region that writes global
+// rows. So a tenant in another region waits for the home in each transaction that changes a value of such a claimed index.
 import type { ClaimedIndex } from '@meridian/protocol'
 import { messageOf } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
@@ -5,13 +8,16 @@ import { agentIn } from '../tenants/ask-owners.ts'
 import type { AskParts } from '../tenants/ask-owners.ts'
 import type { Outcome } from './home-copies.ts'
 
-// Tells the dry run of a move which writes would begin to cross the WAN. A claim reserves a unique value for one tenant, and
-// commits at the home. So a tenant that leaves the home waits for it in each transaction that changes such a value.
-
-/** Below the usual limit of a call, ms. */
+/**
+ * How long the home's agent (the process that manages its database) has to answer, ms. This is below the usual limit of a call.
+ */
 const WAIT_MS = 3000
 
-/** One warning for each claimed index, if the outcome parts a tenant from the home. @param first the range of the global rows */
+/**
+ * Lists the claimed indexes, if the move separates a tenant from the home: because the tenant leaves, or because the home does.
+ *
+ * @param first the keyspace's first range, which has the global rows. Its owner is the home
+ */
 export async function claimCosts(
   server: AskParts,
   first: RangeDescriptor,

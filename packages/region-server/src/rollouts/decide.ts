@@ -1,3 +1,10 @@
+// The state machine of a rollout, which takes a new version of a subject (a schema, or parameters) to all its targets (nodes,
+// or applications). rollout-job.ts surveys the regions, calls `decide`, and stores the record that it returns. The stages are:
+// - `check`: each target says whether it could apply the version.
+// - `expand`: targets apply what can be taken back: first one canary, then one region (a wave) after another. Each wave must
+//   stay healthy for `soakMs`. Then the gate, a single commit, makes the version active. Before it, `revert` can undo it.
+// - `active`: targets serve the version, and remove nothing yet.
+// - `contract`: targets finish the version, and remove what only the former one needed.
 import type { RolloutCounts, SurveyRegionResponse } from '@meridian/protocol'
 import { counted, cutText, keyspaceOfSubject, versionText } from '@meridian/topology'
 import type { RegionId, StoredVersion, SubjectRecord, Version } from '@meridian/topology'
@@ -6,11 +13,11 @@ export type Survey = Pick<SurveyRegionResponse, 'hasTexts' | 'canary' | 'failure
   readonly counts: RolloutCounts
 }
 
-/** What the driver has found out about the present stage of a rollout. */
+/** What the rollout's job has found out about the present stage. */
 export interface Facts {
-  /** Of the regions that have answered. */
+  /** The states of the targets in each region that has answered. */
   readonly surveys: ReadonlyMap<RegionId, Survey>
-  /** Regions that have not. `isLost`: it has been waited for long enough. */
+  /** The regions that have not answered. `isLost`: the rollout has waited long enough, and goes on without that region. */
   readonly unanswered: readonly { readonly region: RegionId; readonly isLost: boolean }[]
   /** For how long some target has been silent, ms. */
   readonly silentMs: number
@@ -20,7 +27,7 @@ export interface Facts {
   readonly pending: readonly StoredVersion[]
   /** In the stage `active`: the regions that own an open range of the schema's keyspace. */
   readonly owners: readonly RegionId[]
-  /** Why some range could be served without `next`. Absent: none could. */
+  /** Why some range of tenants could still be served without the next version, which keeps the gate shut. Absent: none could. */
   readonly uncovered?: string
 }
 
@@ -31,6 +38,7 @@ export const isBeforeGate = ({ stage }: SubjectRecord): boolean => stage !== 'ac
 export const totalOf = (surveys: Iterable<Survey>, state: keyof RolloutCounts): number =>
   [...surveys].reduce((sum, { counts }) => sum + counts[state], 0)
 
+/** How many targets of a region have been given the order of the present stage. */
 const orderedIn = ({ counts }: Survey): number => counts.done + counts.working + counts.failed + counts.silent
 
 /** Whether a target has an order without an outcome. One that has been silent for too long has failed. */
@@ -55,6 +63,7 @@ export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | und
     return `${failed} of ${counted(ordered, 'target')} failed: ${causesText(causes)}`
   }
   const isSchema = keyspaceOfSubject(record.subject) !== undefined
+  // Whether the tolerated share of targets may fail. None may as the canary, in a revert, or after the gate of a schema.
   const allowsShare = stage === 'check' || (stage === 'expand' ? wave > 0 : stage !== 'revert' && !isSchema)
   const isBusyNow = isBusy(record, facts)
   // A failed check ends the rollout, and with it the other checks. So they finish first.
@@ -80,7 +89,7 @@ export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | und
       return isTired ? failing(record, `the gate stays shut: ${gap}`) : undefined
     }
     case 'active': {
-      // It may still serve, and has not seen the gate. A takeover ends the wait.
+      // A lost region that owns ranges may still serve the former version, so nothing may be removed. A failover ends the wait.
       const lost = record.without.find((region) => facts.owners.includes(region))
       if (lost === undefined) return hasSoaked ? { ...going, stage: 'contract' } : undefined
       return isTired ? failing(record, `${lost} owns ranges, and has not said that it saw the gate`) : undefined
@@ -108,7 +117,7 @@ function causesText(causes: readonly string[]): string {
     .join('; ')
 }
 
-/** Ends at a word, and shows that more followed. */
+/** Shortens a text at the end of a word, and adds an ellipsis. */
 export const shortened = (text: string, length: number): string =>
   text.length <= length ? text : `${cutText(text, length - 1).replace(/(?<=\s)\S{1,40}$/, '')}…`
 
@@ -120,6 +129,7 @@ export function nextVersion(record: SubjectRecord, pending: readonly Version[]):
   return { ...record, next: { number, digest, label }, stage: 'check', waves: [], wave: 0, canary: '' }
 }
 
+/** Begins the stage `expand`: puts the regions in order, and chooses the canary. In wave 0, only the canary has the order. */
 function firstWave(record: SubjectRecord, surveys: Facts['surveys']): SubjectRecord {
   const withTargets = [...surveys].flatMap(([region, survey]) => (orderedIn(survey) > 0 ? region : []))
   const waves = [...new Set([...record.rules.regions, ...withTargets.toSorted()])].filter((each) =>
@@ -135,6 +145,7 @@ function firstWave(record: SubjectRecord, surveys: Facts['surveys']): SubjectRec
   return { ...record, stage: 'expand', waves, wave, canary: `${first}/${survey.canary}` }
 }
 
+/** Makes the next version active. The stage `active` is needed only if the contract of some version removes something. */
 function throughGate(record: SubjectRecord, pending: readonly StoredVersion[]): SubjectRecord {
   const { active, next } = record
   const removes = pending.some(({ number, contract }) => contract && number > active.number && number <= next.number)
@@ -152,13 +163,13 @@ export function reverting(record: SubjectRecord, why: string): SubjectRecord {
   return { ...record, state: 'running', stage: 'revert', next: record.active, note }
 }
 
-/** Ends a rollout where it is. Behind its gate a schema stays unfinished: some targets may lack its contract. */
+/** Ends a rollout where it is. After its gate, a schema stays unfinished, because some targets may not have contracted. */
 export function givenUp(record: SubjectRecord, note: string): SubjectRecord {
   const isOpen = !isBeforeGate(record) && keyspaceOfSubject(record.subject) !== undefined
   return ended(isOpen ? { ...record, stage: 'active' } : record, 'aborted', note)
 }
 
-/** Targets keep an order after the end. It lets them contract only if all have seen the gate. */
+/** Ends a rollout. Targets go on following its last stage, so `active` stays: some may not have seen the gate yet. */
 export function ended(record: SubjectRecord, state: 'done' | 'failed' | 'aborted', note: string): SubjectRecord {
   return { ...record, state, note, next: record.active, stage: record.stage === 'active' ? 'active' : 'contract' }
 }

@@ -1,3 +1,8 @@
+// Serves the API call behind `meridian tenant move`. An order names a tenant and its wanted placement: the owner region, the
+// standby regions, and the residency rule (the regions that may store it). A checked order becomes a goal, with the placement
+// before and after. This file checks the orders, previews their effects, and stores a job, which place-job.ts carries out. A
+// dry run (`validateOnly`) ends after the preview. The same call moves the home, the region that writes global rows such as
+// users. `giveWay` lets the event loop run between passes over many goals.
 import { hash } from 'node:crypto'
 import { asApplied, checkPermission, isRunning, toWireJob } from '@meridian/global'
 import type { JobRecord, JobStep } from '@meridian/global'
@@ -47,7 +52,7 @@ const NAMED_MAX = 3
 const SUBJECT_CHARS_MAX = 200
 
 interface PlaceOptions extends Pick<JobStep, 'guards' | 'operations'> {
-  /** The only order is that for the global rows. */
+  /** The request moves the home: its only order is that for the global rows. */
   readonly isHome?: boolean
 }
 
@@ -67,7 +72,10 @@ interface Checked extends TenantKeyspace {
   readonly otherJobs: Set<OperationId>
 }
 
-/** Checks all orders, tells what they change, and begins their job. `guards` and `operations` join its first commit. */
+/**
+ * Checks all orders, tells what they change, and begins their job. The caller's `guards` (conditions) and `operations` (writes)
+ * become part of the etcd transaction that stores the job.
+ */
 export async function placeTenants(
   server: CheckParts & PreviewParts & BeginParts,
   request: PlaceTenantsRequest,
@@ -81,7 +89,7 @@ export async function placeTenants(
   const asked = validateOnly ? undefined : askedBy(request, call.caller)
   await server.ownership.catchUp(call.signal)
   const { keyspace, type } = tenantKeyspace(server, request.keyspace)
-  // The standbys of the home are chosen anew for a repeated request.
+  // The digest recognizes a repeated request. It leaves out the standbys of the home, which are chosen anew each time.
   const orders = tenants.map((each) => [each.tenant, each.owner, isHome || each.standbys, each.residency])
   const digest = hash('sha256', JSON.stringify([keyspace, orders])).slice(0, 16)
   const known = asked && server.globalView.jobs.get(asked.operation)
@@ -112,6 +120,7 @@ export async function placeTenants(
   const blocking = obstacles.find(({ blocks }) => blocks)
   if (blocking !== undefined) throw new MeridianError('RANGE_BUSY', blocking.text)
   if (refusal !== undefined) throw refusal.error
+  // With a residency rule, the job has a last phase, `purge`, for the rows that remain in other regions.
   const purge = String(tenants.some(({ residency }) => residency.length > 0 && !sameList(residency, ['none'])))
   const subject = isHome ? `place the home of ${keyspace} in ${goals[0]?.to.owner}` : subjectOf(keyspace, goals)
   const wanted = { ...asked, kind: PLACE_TENANTS, order: { keyspace, digest, purge }, subject }
@@ -137,6 +146,7 @@ async function check(
     isHome,
   )
   const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
+  // Adjacent tenants with the same goal (a run) move as one range, which must be cut out of its present range at both ends.
   const cuts = withRuns(changing).flatMap(({ run }) => [run.start, run.end])
   bounds.checkCanCut(keyspace, cuts)
   await giveWay(goals)
@@ -185,7 +195,12 @@ async function preview(
   return { ...changes, ...mixed, ...statements, globalReferences, obstacles, warnings }
 }
 
-/** Commits the job. @throws MeridianError RANGE_BUSY if a job that has begun since the check has one of its tenants */
+/**
+ * Stores the job in the global tier. Every such commit compares and writes `LAST_PLACEMENT_KEY`, so no job overlooks another.
+ * If one has begun since the check, `first` returns that job instead, and the loop compares their tenants, and tries again.
+ *
+ * @throws MeridianError RANGE_BUSY if that job has one of these tenants
+ */
 async function begin(
   server: BeginParts,
   { keyspace, goals, input, otherJobs }: Checked,
@@ -213,6 +228,7 @@ async function begin(
   }
 }
 
+/** The placements of the keyspace once the goals are met. A range that moves as a whole does not count as staying. */
 function outcomeOf(
   ranges: readonly RangeDescriptor[],
   goals: readonly Goal[],
@@ -244,7 +260,7 @@ export async function busyTenants(
   return busy
 }
 
-/** A tenant may be placed before its first row, but more often its name is misspelled. */
+/** Warns of tenants without rows. A tenant may be placed before its first row, but more often its name is misspelled. */
 async function withoutRows(
   server: PreviewParts,
   of: TenantKeyspace,

@@ -1,3 +1,7 @@
+// Assembles the process of a PostgreSQL proxy, which routes each session to the region that owns its tenant. It connects the
+// proxy to the map (which region owns which tenants), to the roles that may log in, to its certificate, and to monitoring.
+// `place` is this proxy's part of the configuration. Peers are the region's other proxies for the same databases, and siblings
+// are the processes that share this proxy's port. A side duty is background work whose failure does not end the process.
 import { MeridianClient } from '@meridian/client'
 import { certificateName, hostPort, privateFolder, serversOfRegion, splitHostPort } from '@meridian/deploy'
 import type { ProxyPlace } from '@meridian/deploy'
@@ -28,12 +32,13 @@ import { SharedPort } from './shared-port.ts'
 import { countUsage } from './usage-metrics.ts'
 import { UsageReporter } from './usage-reporter.ts'
 
-/** It also bounds how long the last report delays a stop. */
+/** The time limit of a usage report to a server, ms. It also bounds how long the last report delays a stop. */
 const REPORT_MS_MAX = 2000
 const ASK_MS_MAX = 3000
 
 /**
- * Follows the map, and takes sessions as soon as it has its keyspace, its users and its certificate.
+ * Starts the process. It accepts sessions as soon as it has read its keyspace (the name and kind of its tenants) from the
+ * database, and has its users and its certificate.
  *
  * @throws MeridianError PORT_IN_USE, CONFIG_INVALID
  */
@@ -76,7 +81,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   const onRows = countUsage(metrics.registry)
   const onRefused = countFeedRefusals(metrics.registry)
   const bus = started.use(await openNatsBus({ servers: config.nats.servers, name: id, log, tls, onRefused }))
-  // The same lists all the time, because their readers keep them. A host that joins adds to both.
+  // A reload changes these arrays in place, because their readers keep references to them. A host that joins adds to both.
   const [servers, peers]: [string[], string[]] = [[], []]
   reloaded.follow(() => {
     servers.splice(0, Infinity, ...serversOfRegion(config))
@@ -84,6 +89,8 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   })
   const dialling = { hosts: config.hosts, tls }
   const { router, calls } = started.use(new MeridianClient({ servers, dialling, region, bus, name: id, log }))
+  // Decides whether the proxy is ready. `ask` tests that a server answers it. Without one, `isOwnOpen` tests that the local
+  // database still accepts writes.
   const access = new ProxyAccess({
     client: tls && name,
     mapReadiness: () => routerReadiness(router.reports()),
@@ -130,7 +137,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
         refused: statements.refused,
         clock: systemClock,
       })
-    // After the last transaction.
+    // Disposal runs in reverse order, so this last report is sent after the proxy's last transaction has ended.
     await using last = new AsyncDisposableStack()
     last.defer(() => meter?.report())
     const ordinal = place.process?.ordinal ?? 1
@@ -138,6 +145,8 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     const firstDataDir = ordinal === 1 ? dataDir : dataDir.replace(new RegExp(`-${ordinal}/?$`), '')
     await privateFolder(firstDataDir)
     using sharedPort = new SharedPort(listen, ordinal, firstDataDir)
+    // `listed` are the configured users. `atHome` are the roles as the databases have them from the home, the region that
+    // writes global rows.
     const [listed, atHome] = await Promise.all([users.ready(signal), logins.ready(signal)])
     await using serving = new PostgresProxy({
       routes: routesOf(router, region),

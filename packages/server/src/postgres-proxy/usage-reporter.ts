@@ -1,3 +1,6 @@
+// A proxy sums up how long its sessions have waited, by tenant and owner region. Every 2 seconds, this file sends those sums to
+// each server of the proxy's region, for `meridian tax`. A report also lists the statements that a move of tenants could break,
+// and those that were refused. Each server has its own backlog, so one that is down delays no other.
 import { randomUUID } from 'node:crypto'
 import type { Clock } from '@meridian/loop'
 import type { SeenStatements } from '@meridian/postgres/forecast'
@@ -7,7 +10,9 @@ import { countsOf, USAGE_EVERY_MS, UsageTable } from '@meridian/tax'
 import { isMeridianError, tenantAtOrAbove } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 
-/** What waits for a server that does not answer. That server will show the time before as unknown. */
+/**
+ * The limits of one server's backlog. Beyond them the oldest reports are dropped, and that server shows their time as unknown.
+ */
 const BACKLOG = { reports: 150, rows: 100_000 }
 const FAILING_MS = 30_000
 
@@ -18,7 +23,7 @@ interface Report {
   readonly rows: UsageRow[]
 }
 
-/** Of one server. */
+/** The reports that one server has not accepted yet. `takenMs` is when it last accepted one. */
 interface Backlog {
   readonly reports: Report[]
   sending: Promise<void> | undefined
@@ -29,25 +34,24 @@ interface Backlog {
 export interface ReporterOptions {
   readonly region: string
   readonly proxy: string
-  /** Of the keyspace in this region, with this one. */
+  /** How many proxy processes serve the keyspace in this region, including this one. */
   readonly proxies: number
   readonly keyspace: Pick<ServedKeyspace, 'name' | 'keyType'>
   readonly servers: readonly string[]
   readonly send: (server: string, report: ReportUsageRequest) => Promise<unknown>
   readonly onRows: (rows: readonly UsageRow[]) => void
-  /** Undefined while there are none to ask. */
+  /** The statements that a move of tenants could break. Undefined if they are not counted. */
   readonly statements?: () => Pick<SeenStatements, 'list'> | undefined
   readonly refused?: Pick<SeenStatements['refused'], 'list'>
   readonly clock: Clock
 }
 
-/** Sums what the sessions of a proxy have waited, and tells each server of its region. */
 export class UsageReporter implements ProxyMeter {
   readonly region: string
   readonly #options: ReporterOptions
   readonly #run = randomUUID()
   #backlogs: ReadonlyMap<string, Backlog> = new Map()
-  /** By key. Only a report needs the tenants' names. */
+  /** The sums since the last report, by the tenants' encoded keys. Only a report turns those into names. */
   #table = new UsageTable()
   #sequence = 0
   #fromMs: number
@@ -82,6 +86,7 @@ export class UsageReporter implements ProxyMeter {
     // Servers join while the proxy runs.
     const empty = (): Backlog => ({ reports: [], sending: undefined, failure: undefined, takenMs: this.#fromMs })
     this.#backlogs = new Map(servers.map((to) => [to, this.#backlogs.get(to) ?? empty()]))
+    // Limit the size of the report: only the tenants that have waited longest keep rows of their own.
     this.#table.cut()
     const rows = this.#table.rows().map(({ tenant, ...row }) => ({
       ...row,
@@ -108,7 +113,7 @@ export class UsageReporter implements ProxyMeter {
       const nowMs = clock.nowMs()
       const times = { fromAgoMs: nowMs - fromMs, toAgoMs: nowMs - toMs }
       const seen = this.#options.statements?.()
-      // The last report of a backlog tells them all.
+      // The list of statements is cumulative, so only the last report of a backlog carries it.
       const statements = seen && {
         statements: reports.length > 1 ? [] : seen.list(),
         countedMs: nowMs - this.#startedMs,
@@ -120,7 +125,7 @@ export class UsageReporter implements ProxyMeter {
         backlog.takenMs = nowMs
       } catch (error) {
         backlog.failure = error
-        // Such a report would never be taken, and hold up the others.
+        // Keep the report for the next try, unless it is invalid: that one would never be accepted, and would block the others.
         if (!isMeridianError(error, 'INVALID_ARGUMENT')) return
       }
       if (reports[0] === report) reports.shift()

@@ -1,3 +1,7 @@
+// The record of a range, and its validation. A range is an interval of keys (tenants) with one owner region, which alone may
+// write them, and standby regions with copies. It consists of shards, each with replicas on nodes, of which one leads. Each
+// region keeps a page, its own record of the range's shards and replicas. A transfer is a planned change of the owner, and a
+// takeover is a failover. Rules T1 to T16 in packages/topology/SPEC.md state what holds for these records.
 import type { Timestamp } from '@meridian/hlc'
 import { spreadComplaint, spreadOf } from '../nodes/failure-domains.ts'
 import type { Spread } from '../nodes/failure-domains.ts'
@@ -26,8 +30,8 @@ export type RangeStatus = (typeof RANGE_STATUSES)[number]
 
 /**
  * Who may give the range of a silent owner to another region.
- * - `auto`: the failover controller, after W_R of silence.
- * - `manual`: only a person. So the owner may go on writing for `budgetMs` after its last renewal.
+ * - `auto`: the failover controller, once the owner has been silent for so long that its region lease has surely ended.
+ * - `manual`: only a person. So the owner may go on writing for `budgetMs` after its last renewal of that lease.
  */
 export const FAILOVER_POLICIES = ['auto', 'manual'] as const
 export type FailoverPolicy = (typeof FAILOVER_POLICIES)[number]
@@ -36,7 +40,7 @@ export type FailoverPolicy = (typeof FAILOVER_POLICIES)[number]
 export interface ReplicationPolicy extends LoadPolicy {
   /** Replicas of each shard, in the owner region and in each standby region. Absent: see `replicasOf`. */
   readonly replicas?: number
-  /** Empty or absent: see `spreadOf`. */
+  /** The labels of nodes over whose values a shard's replicas are spread. Empty or absent: zone, then host. */
   readonly spread?: Spread
   /**
    * Zones in which the leaders are wanted, the best first. Each region uses those that it has. Empty or absent: all zones are equal.
@@ -49,7 +53,7 @@ export interface ReplicationPolicy extends LoadPolicy {
   readonly spares?: readonly RegionId[]
 }
 
-/** The two shards of a range have become one (SPEC T11). */
+/** The two shards of a range have become one. Each region replaces them in its page by the shard that this names. */
 export interface MergedShards {
   readonly shard: ShardId
   /** The shard whose log the new one continues. That log has the data of both. */
@@ -73,13 +77,13 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
   readonly owner: RegionId
   /** Regions that may take over, in order of preference. */
   readonly standbys: readonly RegionId[]
-  /** Rises on every change of owner or bounds, for every key of the range (SPEC T2). */
+  /** Rises on every change of owner or bounds. For any one key, it never falls. */
   readonly generation: Generation
   readonly status: RangeStatus
   readonly failover: FailoverPolicy
   /** How long the owner may write after its last renewal, ms, if this is longer than the region lease. 0 for `auto`. */
   readonly budgetMs: number
-  /** Its pool had the ability `integer-keys` when the keyspace was created. Commands then add the leading zeros. */
+  /** Its keys are integers, as its nodes declared when the keyspace was created. Commands then add the leading zeros. */
   readonly integerKeys?: boolean
   /** No standby that is further behind takes the range over automatically, ms. Absent: no limit. */
   readonly maxLagMs?: number
@@ -91,21 +95,29 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
    */
   readonly returnTo?: RegionId | undefined
   /**
-   * While a transfer has frozen the range, its page and barriers carry this in place of `operation`. Ranges that freeze together
-   * share it. No range gets one twice, so a barrier from before a thaw never counts.
+   * Identifies one freeze (pause of writes) of a transfer. The range's page and its barriers (the last log positions, which the
+   * new owner must reach) carry this in place of `operation`. Ranges that freeze together share it. No range gets one twice, so
+   * a barrier from an earlier freeze, after which writes have resumed, never counts.
    */
   readonly freezeId?: OperationId
   /** The same as `operation` while the range is frozen for a merge of its shards. Otherwise it means nothing. */
   readonly merging?: OperationId
   /** Present from the commit of a merge until all regions of the range have the new shard. The bounds stay meanwhile. */
   readonly merged?: MergedShards
-  /** In key order, from its first `cut` or `join` on (T15). Absent: only its pages know them. */
+  /**
+   * Its shards in key order, once the open range has been cut in two or joined with a neighbour. So a region that has missed
+   * such steps still makes the same page. Absent: only its pages know the shards.
+   */
   readonly shards?: readonly NamedShard[]
-  /** Its start is a bound that these jobs asked for, and may vanish after their end (T16). Absent: a person made it. */
+  /**
+   * The jobs, such as moves of tenants, for which the range was cut off at its start. Once they have all ended, it may be
+   * joined with its neighbour again. Absent: a person made that bound.
+   */
   readonly cutFor?: readonly OperationId[]
   /**
-   * Only splits, merges and planned transfers led from one of these generations to the other. They mean nothing once the range has
-   * another generation than `losslessTo`, so a takeover need not know of them. See `losslessSince`.
+   * No write was lost between these two generations: only splits, merges and planned transfers led from one to the other. They
+   * mean nothing once the range has another generation than `losslessTo`, so a takeover need not reset them. See
+   * `losslessSince` in lossless.ts.
    */
   readonly losslessFrom?: Generation
   readonly losslessTo?: Generation

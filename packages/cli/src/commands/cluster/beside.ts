@@ -1,4 +1,6 @@
-// The step of `join --beside`. For example, us-east-2 joins beside us-east, to add a database server in the same data center.
+// The step of `join --beside`, which adds a database server to a site (a data center) as a region of its own. For example,
+// us-east-2 joins beside us-east. A database can own tenants only once it has the global rows, such as users, so this step
+// copies them. A residency rule lists the regions that may store a range of tenants, and is not extended to the new one.
 import type { MeridianClient } from '@meridian/client'
 import type { Topology } from '@meridian/deploy'
 import { neighboursOf } from '@meridian/operations/setup'
@@ -18,6 +20,7 @@ export async function settleBeside(
   const neighbours = neighboursOf(topology, region)
   const listed = await client.control.list(undefined, false, callOptions(context))
   const ranges = listed.ranges.filter((range) => range.pool === pool && range.status !== 'vacant')
+  // The first range of a keyspace has its global rows. `mayHold` asks whether the residency rule allows the region.
   for (const { keyspace } of ranges.filter((range) => range.start === EMPTY_KEY && mayHold(range, region)))
     await copyGlobalRows(context, client, keyspace, region)
   const barred = ranges.filter((range) => !mayHold(range, region) && neighbours.some((each) => mayHold(range, each)))

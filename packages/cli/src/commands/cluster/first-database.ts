@@ -1,3 +1,7 @@
+// Plans how `meridian init` adopts a running database. Adoption creates a role for the agent (the process that manages the
+// database), and installs the fence: triggers that refuse writes to tenants that the database does not own. The tables file
+// says which tables belong to tenants, and is guessed unless `--tables` names one. The tenants form a keyspace, such as `shop`,
+// and its databases in all regions form a node pool. A repeated `init` continues an interrupted adoption.
 import { existsSync } from 'node:fs'
 import { mkdtempDisposable, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -33,10 +37,10 @@ export interface FirstDatabaseOptions extends SetupOptions {
 export interface FirstDatabase {
   readonly keyspace: KeyspaceName
   readonly pool: PoolName
-  /** For the topology. */
+  /** The URL that the cluster's topology stores for it, with the agent's role. */
   readonly url: string
   readonly agent: DatabaseAddress
-  /** Undefined once its keyspace is open. */
+  /** The changes for the user to confirm. Undefined if an earlier run has finished the adoption, and opened the keyspace. */
   readonly plan: Proposal | undefined
   /** Carries the plan out. @returns why it has stopped, if it has */
   readonly adopt: () => Promise<Outcome | undefined>
@@ -45,7 +49,7 @@ export interface FirstDatabase {
 /** The names of processes contain the pool's, and have at most 32 characters. */
 const POOL_CHARS = 8
 
-/** Changes nothing. @param typed the URL of `admin` */
+/** Examines the database, and changes nothing. @param typed the administrator's URL, as the user has typed it */
 export async function planFirstDatabase(
   context: CommandContext,
   typed: string,
@@ -63,7 +67,7 @@ export async function planFirstDatabase(
         'If that machine is lost, run "meridian machine restore" with your copy of its certs folder. To add this machine to that cluster, use "meridian join"',
     )
   }
-  // A part of the fence changes what the catalog shows, so the first guesses stay.
+  // A partly installed fence changes what the catalog shows. So a repeated run uses the stored file, and does not guess again.
   const file = options.tables ?? (installed && kept(installed.keyspace))
   const text = file === undefined ? await asAdmin((db) => guessedTables(db, options.tenant)) : await readConfig(file)
   const tables = parseYaml(tablesFile, text, file ?? 'the tables')
@@ -123,7 +127,7 @@ async function guessedTables(db: Database, tenant: string | undefined): Promise<
   throw new MeridianError('CONFIG_INVALID', [...unfit, advice].join('\n'))
 }
 
-/** The plan creates the role with a password. The real one is made only when the user has agreed. */
+/** Planning needs a password file for the new role, so it gets a temporary one. The real one is made once the user has agreed. */
 async function planWithoutPassword(adoption: Adoption, agent: DatabaseAddress): ReturnType<typeof planAdoption> {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'meridian-plan-'))
   const file = join(folder.path, 'password')

@@ -1,4 +1,7 @@
-// The actions of `meridian init`. `planInit` in `@meridian/operations/setup` decides which of them run, and in which order.
+// The actions of `meridian init`, which founds a cluster on this machine with one database. `planInit` in
+// `@meridian/operations/setup` decides which of them run, and in which order. The topology is the YAML file of the cluster's
+// regions, machines and databases. The service is `meridian region up`, which runs this machine's processes. To open a keyspace
+// (the tenants of the database) makes this region their owner.
 import { parseTopology, storeTopology, withDatabase } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
 import { foundCluster, nameOf, renewMachine } from '@meridian/deploy/certs'
@@ -32,7 +35,7 @@ interface Founding {
   /** The administrator of the database. */
   readonly admin: DatabaseAddress
   readonly database: FirstDatabase
-  /** The topology with which this machine starts. */
+  /** The text of the topology with which this machine starts. */
   readonly text: string
   /** That topology with the database. */
   readonly planned: Topology
@@ -48,6 +51,7 @@ export function initRun(
   let context = asOperator(command, planned, machine.region)
   let topology = planned
   let service: Service | undefined
+  // What `writeContext` reports. It saves the cluster's address and certificate for the user's later commands.
   let contextLines: string[] = []
   let invitations: Invitation[] = []
 
@@ -83,6 +87,7 @@ export function initRun(
     async openKeyspace() {
       await using connection = await connect(context, { need: 'map', follow: true })
       const { client } = connection
+      // A proxy needs the access role `router` to ask the servers which region owns a tenant.
       for (const proxy of proxiesOf(topology, machine)) await grantSoon(context, client, proxy.id, 'router')
       await until(context, `no agent serves ${keyspace}`, async () => (await agentOf(client, agent)) !== undefined)
       const opening = { keyspace, pool, owner: machine.region, database: agent, standbys: [], proxies: [] }
@@ -118,7 +123,10 @@ export function initRun(
   return { actions, outcome }
 }
 
-/** Makes a token for each machine that the cluster lacks to survive the loss of a region. */
+/**
+ * Makes a token for `meridian join` for each machine that the cluster lacks to survive the loss of a region. That takes two
+ * regions with data, and three votes. A witness only votes.
+ */
 async function invitationsTo(topology: Topology, machine: ThisMachine): Promise<Invitation[]> {
   const { regions } = topology
   const invitations: Invitation[] = []

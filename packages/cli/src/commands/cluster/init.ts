@@ -1,4 +1,7 @@
-// `meridian init`: examines the machine and the database, shows the steps that `planInit` returns, and runs them.
+// `meridian init` founds a cluster on this machine, and puts a running database behind Meridian ("adopts" it). It examines the
+// machine and the database, shows the steps that `planInit` returns, and runs them. Run again, it continues, adopts a further
+// database, or changes the machine's address. The topology is the YAML file of the cluster's regions, machines and databases. A
+// node pool is the databases that serve the same tenants, one in each region.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { firstTopology, parseTopology, readConfig, withDatabase } from '@meridian/deploy'
@@ -32,6 +35,7 @@ export interface InitOptions extends FirstDatabaseOptions {
   readonly basePort?: number
 }
 
+/** The key of the cluster's certificate authority. Only the machine that has founded the cluster has it. */
 const ROOT_KEY = join(CERTS, 'root.key')
 
 export const runInit = (context: CommandContext, url: string, options: InitOptions): Promise<void> =>
@@ -98,6 +102,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
   return { ...outcome, details: { ...facts, ...outcome.details } }
 }
 
+/** This machine's region, name and address, from the options and from what an earlier run has stored (`before`). */
 async function machineFor(
   { options: { region } }: CommandContext,
   before: ThisMachine | undefined,
@@ -141,7 +146,7 @@ export function founding(
   })
 }
 
-/** A second database with rows must not become a member of a pool that serves others. */
+/** Refuses a node pool that has other databases. `init` adopts a database with its own rows, which cannot be a copy of theirs. */
 function checkPool(topology: Topology, { region }: ThisMachine, { pool, url }: FirstDatabase): void {
   const members = databasesIn(topology).filter((each) => each.pool === pool)
   if (

@@ -1,4 +1,8 @@
-// The actions of `meridian join`. `planJoin` in `@meridian/operations/setup` decides which of them run, and in which order.
+// The actions of `meridian join`, which adds this machine to a cluster. `planJoin` in `@meridian/operations/setup` describes
+// them, and decides which of them run, and in which order. The topology is the YAML file of regions, machines and databases,
+// which the cluster publishes to all machines. A database's peers are the others of its node pool, which serve the same
+// tenants. Its fence is the triggers that refuse writes to tenants that it does not own. A successor (`replaces`) is an empty
+// machine that takes the name of a lost one. The service is `meridian region up`, which runs this machine's processes.
 import type { MeridianClient } from '@meridian/client'
 import { parseTopology, storeTopology } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
@@ -75,7 +79,7 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
       const { secrets } = foldersOf(joining.topology)
       await asStateOwner(async () => {
         const redeemed = await redeemToken(STATE, unusedToken ?? '', { ...machine, secrets }, command.signal)
-        // A member follows the topology by itself, and may have a later one.
+        // A machine that has joined before keeps its topology current by itself, and may have a later one.
         if (readMachine() === undefined) await storeTopology(FOLLOWED, redeemed.topology)
         await writeMachine({ region, host, address, token, replaces })
       })
@@ -106,6 +110,7 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
     },
     async settleSuccessor() {
       await settleSuccessor(operationContext(context, await following()), topology, machine)
+      // This drops `replaces` from the machine's file: the replacement is complete.
       await asStateOwner(() => writeMachine({ region, host, address, token }))
       for (const { pool, url } of databasesIn(topology).filter((each) => each.region === region))
         await untilServed(agentAddress(pool, url))
@@ -149,7 +154,10 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
   return { actions, outcome, [Symbol.asyncDispose]: () => opened.disposeAsync() }
 }
 
-/** The operator's certificate from a token lasts an hour, and the restart of a database may have to wait for longer. */
+/**
+ * Renews the certificate with which commands on this machine call the cluster. The one from a token lasts an hour, and `join`
+ * may have waited for longer until someone restarted the database.
+ */
 async function renewOperator(
   { signal, terminal }: CommandContext,
   { machine, topology, planned }: Joining,

@@ -1,4 +1,7 @@
-// `meridian join`: examines the machine and the cluster, shows the steps that `planJoin` returns, and runs them.
+// `meridian join` adds this machine to a cluster: as a new region, as a witness that only votes, as a further host of a region,
+// or as the successor of a lost machine, whose name it takes (`replaces`). A single-use token from `meridian token` admits it.
+// The command examines the machine and the cluster, shows the steps that `planJoin` returns, and runs them. Run again, it
+// continues. The topology is the YAML file of the cluster's regions, machines and databases.
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { parseTopology, poolSizeComplaints, readConfig, splitHostPort } from '@meridian/deploy'
@@ -70,7 +73,7 @@ async function join(context: CommandContext, options: JoinOptions): Promise<Setu
   return { ...outcome, details: { ...facts, ...outcome.details } }
 }
 
-/** As `join` without options, on a machine that has its files. The caller has shown a plan, and holds the lock. */
+/** The end of `machine restore`: runs `join` without options. The caller has shown a plan, and holds the lock of `lockSetup`. */
 export async function finishJoin(
   context: CommandContext,
   { main, contexts }: Pick<JoinOptions, 'main' | 'contexts'>,
@@ -85,6 +88,7 @@ export async function finishJoin(
 /** Examines the machine, the cluster and the database. Changes nothing, and does not use up the token. */
 async function examine(context: CommandContext, options: JoinOptions): Promise<Joining> {
   const before = readMachine()
+  // The machine stores the hash of the token that it has used, so the same command line can be repeated.
   const digest = options.token === undefined ? before?.token : createHash('sha256').update(options.token).digest('hex')
   const unused = digest === before?.token ? undefined : options.token
   if (unused === undefined && before === undefined)
@@ -94,6 +98,8 @@ async function examine(context: CommandContext, options: JoinOptions): Promise<J
   const topology = parseTopology(text, TOPOLOGY_FILE)
   const joiner = joinerOf(topology, { ...options, region: context.options.region }, before, seen?.grant)
   const site = siteBeside(topology, joiner.region, options.beside)
+  // A token of the kind `machine` names a machine that the topology has. Without that machine's data, this one is its
+  // successor.
   const isNamed = before === undefined && seen?.grant.kind === 'machine'
   const replaces = before?.replaces === true || (isNamed && !existsSync(regionData(joiner.region, joiner.host)))
   if (replaces && machinesIn(topology).length === 1)

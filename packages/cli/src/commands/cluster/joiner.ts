@@ -4,7 +4,10 @@ import { listenAddress } from './own-address.ts'
 import { TOPOLOGY_FILE } from './this-machine.ts'
 import type { ThisMachine } from './this-machine.ts'
 
-/** The topology with this machine, and with its database. The same text if it has them. */
+/**
+ * Adds the machine that runs `meridian join`, and its database, to the text of `topology.yaml`. The machine becomes a witness
+ * (a region that only votes), a new region, or a further host of its region. Returns the same text if it has them already.
+ */
 export function withJoiner(
   text: string,
   {

@@ -1,3 +1,6 @@
+// Starts the service, `meridian region up`, which runs all of Meridian's processes on this machine. `init`, `join` and `machine
+// restore` use this. As root under systemd, it installs a unit. Otherwise it starts a detached background process. The service
+// locks its data folder, and the holder of that lock shows whether it runs.
 import { execFile, spawn } from 'node:child_process'
 import { closeSync, existsSync } from 'node:fs'
 import { isAbsolute, join, resolve } from 'node:path'
@@ -24,7 +27,7 @@ import { tryUnitSandbox } from './unit-sandbox.ts'
 export const UNIT = 'meridian-machine.service'
 const LOG_FILE = join(STATE, 'region-up.log')
 const START_MS_MAX = 120_000
-/** What the launcher has found. A unit gets these, and nothing else of the shell. */
+/** The paths that the script `./meridian` has found. A unit gets these variables, and no others of the shell. */
 const LAUNCHER_VARIABLES = /^MERIDIAN_(HOME|ETCD|ETCDCTL|ETCDUTL|NATS_SERVER)$/
 
 /** `region up`, running apart from this command. */
@@ -43,11 +46,11 @@ interface Planned {
   readonly isRunning: boolean
 }
 
-/** As sd_booted(3) tells it. */
+/** Whether systemd runs this machine, by the test of sd_booted(3). */
 export const hasSystemd = (): boolean => existsSync('/run/systemd/system')
 const installsUnit = (): boolean => hasSystemd() && process.geteuid?.() === 0
 
-/** The id of this machine's `region up`, if it runs. It then stores the topology and renews the certificates by itself. */
+/** The process id of the service, if it runs. It then stores the topology and renews the certificates by itself. */
 export const runningService = ({ region, host }: ThisMachine): Promise<number | undefined> =>
   lockHolder(regionData(region, host))
 
@@ -72,6 +75,7 @@ export async function describeService(machine: ThisMachine, planned: Planned): P
   return `${step} (systemd-run fails here, so it is not known whether the unit can read its files)`
 }
 
+/** Checks that the unit's sandbox can reach the programs and certificates. Returns false if that could not be tried. */
 function tryUnit({ region }: ThisMachine, planned: Planned): Promise<boolean> {
   const { regions } = planned.topology
   // Agents and proxies connect to the databases of their pools in all regions.

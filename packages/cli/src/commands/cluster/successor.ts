@@ -1,4 +1,9 @@
-/** What `join` and `machine restore` do on a successor: an empty machine that takes the name of a lost one. */
+/**
+ * What `join` and `machine restore` do on a successor: an empty machine that takes the name of a lost one. The lost machine may
+ * have run a member of the global etcd (its voter), and members of its region's etcd (the store). Where an etcd cluster has
+ * survived, the successor's empty members replace the lost ones. A store that was wholly on the lost machine begins anew, and
+ * the region's ranges of tenants are then opened for writes again.
+ */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import {
@@ -83,6 +88,6 @@ export function survivingServers(topology: Topology, lost: MachineId): string[] 
   const { region, machine } = placeOf(topology, nameOf(lost))
   const own = serverAddresses(topology, region).filter((each) => splitHostPort(each).host === machine.address)
   const others = serversIn(topology, region.id).filter((each) => !own.includes(each))
-  // Those of its region may have lost their store with it.
+  // Try the other regions first: the servers of this region may have lost their etcd with the machine.
   return others.toReversed()
 }

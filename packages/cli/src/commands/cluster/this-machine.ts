@@ -1,3 +1,5 @@
+// Reads and writes `machine.json` in Meridian's state folder. `meridian init` and `meridian join` record there which machine of
+// the cluster this is, so that later commands need no `--region`.
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { readFileUpToSync } from '@meridian/loop'
@@ -6,6 +8,7 @@ import { codeOf, MeridianError, messageOf, regionId } from '@meridian/topology'
 import { Field } from '../../input/json-field.ts'
 import { FOLLOWED, MACHINE_FILE, STATE } from '../../paths.ts'
 
+/** This machine's copy of the file that lists the cluster's regions, machines and databases. */
 export const TOPOLOGY_FILE = join(FOLLOWED, 'topology.yaml')
 
 /** The certificate with which commands on this machine call the cluster. */
@@ -13,9 +16,9 @@ export const OPERATOR_TLS = join(STATE, 'tls', 'admin')
 
 /** What `init` or `join` has made of this machine. */
 export interface ThisMachine extends MachineAddress {
-  /** The SHA-256 of the token that it has used last. */
+  /** The SHA-256 of the last token with which it has run `join`. */
   readonly token?: string | undefined
-  /** It has none of the data of the lost machine whose name it has, and has not yet taken that machine's place. */
+  /** Set while it replaces a lost machine: it has that machine's name, but not yet its place in the cluster. */
   readonly replaces?: true | undefined
 }
 
@@ -65,7 +68,10 @@ export function stateOwner(): { readonly uid: number; readonly gid: number } {
   return { uid, gid }
 }
 
-/** Under sudo, `work` runs as {@link stateOwner}, so the processes can read what it writes. Nothing may run beside it. */
+/**
+ * Under sudo, `work` runs as {@link stateOwner}, so the processes can read what it writes. This changes the effective user of
+ * the whole process, so nothing else may run meanwhile.
+ */
 export async function asStateOwner<T>(work: () => Promise<T>): Promise<T> {
   const { uid, gid } = stateOwner()
   if (process.geteuid?.() !== 0 || uid === 0) return work()

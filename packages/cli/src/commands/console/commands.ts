@@ -1,3 +1,6 @@
+// `meridian console` opens the web console, which the region servers serve. A browser lacks the command's certificate, so the
+// command runs a relay on 127.0.0.1 that passes the browser's requests on. A `Place` is a list of servers, and how to dial
+// them.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Command } from 'commander'

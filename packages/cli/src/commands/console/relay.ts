@@ -1,3 +1,6 @@
+// The local HTTP proxy of `meridian console`. It passes a browser's requests to a region server, with the certificate or login
+// of the command line. A browser is admitted by a single-use link, which gives it a session cookie. The relay switches to
+// another server when its own stops answering, or is cut off, which means that it cannot reach the global tier.
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
@@ -11,11 +14,11 @@ import type { ApiServer } from './servers.ts'
 
 /** How often the server is asked whether it lives, while a request waits for it, ms. */
 const PROBE_EVERY_MS = 3000
-/** A server is left when so many probes in a row find it cut off. One that has just started is so for a moment. */
+/** The relay leaves a server that so many probes in a row find cut off. One is too few: a starting server is cut off briefly. */
 const CUT_OFF_PROBES = 2
-/** A change waits for its server even if that seems silent, ms. */
+/** How long a request other than GET or HEAD waits for its server, even if the relay has left that server meanwhile, ms. */
 const CHANGE_MS_MAX = 90_000
-/** Neither cookies nor a browser's marks reach the server, and no header that names an identity. */
+/** The only request headers that are passed on. Cookies, `Origin` and headers that name an identity stay behind. */
 const SENT =
   /^(accept|accept-encoding|content-(type|length)|if-(none-)?match|idempotency-key|last-event-id|meridian-(reason|region))$/
 const NOT_RETURNED = /^(connection|keep-alive|transfer-encoding|set-cookie|strict-transport-security)$/
@@ -60,7 +63,7 @@ export async function startRelay(options: RelayOptions): Promise<AsyncDisposable
       return void response.writeHead(303, { location: '/console/', ...(cookie && { 'set-cookie': cookie }) }).end()
     }
     if (!admission.hasSession(headers)) return refuse(request, response, 401, NO_SESSION)
-    // The identity is that of the command line.
+    // Tell the page to offer no login, because requests have the identity of the command line.
     if (asked.pathname === '/console/session')
       return void response.writeHead(200, JSON_TYPE).end('{"canLogIn":false,"isLoggedIn":false,"isRelayed":true}')
     upstream.pass(request, response).catch((error: unknown) => {
@@ -98,11 +101,11 @@ function refuse({ url = '' }: IncomingMessage, response: ServerResponse, status:
 
 interface Chosen {
   readonly server: ApiServer
-  /** Ends the reads that wait for it. */
+  /** Aborted when the relay leaves this server, which ends the reads that wait for it. */
   readonly left: AbortController
 }
 
-/** The server in use. */
+/** Chooses the region server to use, passes requests to it, and replaces it when it fails. */
 class Upstream {
   readonly #options: RelayOptions
   #choice: Promise<Chosen> | undefined
@@ -125,7 +128,9 @@ class Upstream {
     ))
   }
 
-  /** A silent server closes no stream, so the page would go on showing its last news. */
+  /**
+   * Checks the server while requests are open. A hung server closes no event stream, so the page would show old data for ever.
+   */
   async probe(): Promise<void> {
     const chosen = this.#last
     if (this.#openCount === 0 || chosen === undefined) return
@@ -135,7 +140,7 @@ class Upstream {
     ])
   }
 
-  /** While no server reaches the global tier, none knows more than this one. */
+  /** Switches only to a server that does reach the global tier. If none does, none knows more than the present one. */
   async #leaveIfCutOff(chosen: Chosen): Promise<void> {
     const { servers, signal } = this.#options
     this.#cutOffCount = (await chosen.server.isCurrent(signal)) === false ? this.#cutOffCount + 1 : 0

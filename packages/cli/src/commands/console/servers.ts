@@ -1,3 +1,4 @@
+// The HTTP client with which the relay of `meridian console` (relay.ts) calls region servers, and finds one that answers.
 import { request as plainRequest } from 'node:http'
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { request as secureRequest } from 'node:https'
@@ -12,7 +13,7 @@ import { hasRole, hostOf, httpAddressOf, MeridianError, messageOf } from '@merid
 
 import type { Place } from '../../connection/place.ts'
 
-/** A server that takes longer to say who calls it is left for another, ms. */
+/** The time limit of a health check, ms. */
 const ANSWER_MS_MAX = 3000
 /** After this time the next server is asked too, ms. */
 const HEAD_START_MS = 300
@@ -64,13 +65,13 @@ export class ApiServer {
     })
   }
 
-  /** Resolves if it can say who calls it, or refuses to. */
+  /** Resolves if the server is alive. A refusal (status 4xx) proves that as well as an answer does. */
   async probe(signal: AbortSignal): Promise<void> {
     const { statusCode = 500 } = await this.#get('/v1/identity', (answer) => answer.resume(), signal)
     if (statusCode >= 500) throw new Error(`it answers with status ${statusCode}`)
   }
 
-  /** Whether the global tier answers it. Undefined if it does not tell. */
+  /** Whether the server reaches the global tier, and so has current data. Undefined if it does not tell. */
   async isCurrent(signal: AbortSignal): Promise<boolean | undefined> {
     try {
       const body = (await this.#get('/v1/overview', json, signal)) as GetOverviewResponse

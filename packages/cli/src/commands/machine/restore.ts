@@ -1,3 +1,8 @@
+// `meridian machine restore` rebuilds the machine that ran `init`, from a copy of its certs folder. With `--from`, a surviving
+// machine hands over the topology (the list of regions, machines and databases) and the passwords. A "lone" machine had no
+// others, so its topology is rebuilt from the databases that `--database` names.
+// The first part writes the files, and ends with `machine.json`. A repeated run skips it if that file exists. The second part
+// starts the machine: in the place of the lost one, or as a new cluster of one.
 import { join } from 'node:path'
 import { parseTopology, readConfig, regionOf, replaceFile, storeTopology } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
@@ -32,9 +37,6 @@ import type { LoneDatabase } from './lone-database.ts'
 import { loneTopology, refoundAlone } from './lone-machine.ts'
 import { runPlan } from './plan.ts'
 import type { MachinePlan, PlanOptions } from './plan.ts'
-
-// Restores the first machine in two parts. The first writes its files, and ends with `machine.json`. The second starts it, as
-// the successor of a lost machine or as a new cluster of one. A repeated run skips the first part if that file exists.
 
 export interface RestoreOptions extends PlanOptions, Pick<SetupOptions, 'address' | 'main' | 'contexts'> {
   readonly from?: string
@@ -155,7 +157,7 @@ function checkPasswords(topology: Topology, { machine, handover }: Found, databa
   if (needless !== undefined) misused(`${needless.url} needs no new password. Leave out its --database`)
 }
 
-/** Writes the tables files again. By them, a repeated `init` knows the databases of this machine. */
+/** Writes the tables files (which tables belong to tenants) again. By them, a repeated `init` knows this machine's databases. */
 async function keepTables(topology: Topology, { region }: ThisMachine): Promise<void> {
   for (const { pool, url } of regionOf(topology, region).postgres ?? []) {
     const tables = await withDatabase(agentAddress(pool, url), installedTables)

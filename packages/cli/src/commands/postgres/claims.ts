@@ -1,3 +1,7 @@
+// `meridian postgres claims` shows or changes which unique indexes are claimed. An index without the tenant column, such as one
+// on `email`, sees only the rows of its own database. So for each value of a claimed index, a hash (the claim) is stored at the
+// home, the region that writes global rows, which refuses a duplicate from any region. An index is "filling" until the agent of
+// the database has claimed its existing values, and "exempt" if it is left unclaimed on purpose.
 import {
   readClaimSettings,
   readClaimStates,
@@ -50,6 +54,7 @@ export async function runClaims(
       })),
     )
     const settings = await Promise.all([...all.values()].map(readClaimSettings))
+    // `includedUuidKeys` is set, even if empty, where primary keys of type uuid are exempt by default.
     const hasUuidDefault = settings.some((each) => each?.includedUuidKeys !== undefined)
     context.terminal.show(
       () => ({ databases }),
@@ -92,7 +97,7 @@ function uuidAdvice(keyspace: string, states: readonly ClaimState[]): string[] {
 async function change(all: readonly Database[], { on, off, exempt = [], include = [] }: ClaimsOptions): Promise<void> {
   const before = (await Promise.all(all.map(readClaimSettings))).filter((each) => each !== undefined)
   const states = (await Promise.all(all.map(readClaimStates))).flat()
-  // An index may have inherited an exemption that no agent has stored yet.
+  // An index that replaces an exempt one inherits its exemption, which the stored settings may not name yet.
   const inherited = states
     .filter(({ state, reason }) => state === 'exempt' && reason === null)
     .map(({ index }) => index)

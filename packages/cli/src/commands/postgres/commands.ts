@@ -1,3 +1,7 @@
+// Declares the subcommands of `meridian postgres`, with their options and help. Each imports its code only when it runs.
+// In the help, a keyspace is the tenants of one database, such as `shop`, and its node pool is its databases in all regions. An
+// agent is the process that manages one database. The home is the region that writes global rows, such as users. A stream is
+// logical replication between two databases. The quarantine lists the transactions that a failover has lost.
 import type { Command } from 'commander'
 import { durationMs, keyspaceName, parseShardId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
@@ -21,7 +25,7 @@ const NO_STREAMS = [
 const TABLES = ['--tables <file>', 'the tables file; default: the tables that are installed'] as const
 const DRY_RUN = ['--dry-run', 'only print the SQL'] as const
 
-/** @returns the group, to which `server` adds the commands that run processes */
+/** @returns the command `postgres`, to which the package `server` adds the subcommands that run processes */
 export function addPostgresCommands(program: Command): Command {
   const postgres = program
     .command('postgres')

@@ -1,3 +1,6 @@
+// Finds the databases that a command names, and connects to them. The user gives either URLs, or the name of a node pool: the
+// databases, one in each region, that serve a keyspace (a set of tenants, such as `shop`). The URLs of a pool come from a
+// `meridian.yaml` on this machine, which configures an agent, the process that manages one of those databases.
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
 import type { MeridianClient } from '@meridian/client'
@@ -130,7 +133,7 @@ export async function findKeyspaceDatabases(
   return found
 }
 
-/** @throws MeridianError KEYSPACE_UNKNOWN; INVALID_ARGUMENT for a keyspace of the reference nodes */
+/** @throws MeridianError KEYSPACE_UNKNOWN; INVALID_ARGUMENT if the sample key-value store has the keyspace, and not PostgreSQL */
 export function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): string {
   const [range] = router.map.global.ranges.list(keyspace)
   if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
@@ -138,7 +141,7 @@ export function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): stri
   throw new MeridianError('INVALID_ARGUMENT', `keyspace ${keyspace} has keys and values, and no tables`)
 }
 
-/** As an agent on this machine reaches them. Undefined if the name is that of a database instead. */
+/** The name of the agent and the URL of each database of a pool. Undefined if `pool` is the name of a database instead. */
 async function urlsOfPool(
   context: CommandContext,
   pool: string,
@@ -164,7 +167,11 @@ async function urlsOfPool(
   )
 }
 
-/** What the database refuses is no bug of this program. */
+/**
+ * Turns an error of PostgreSQL or of the connection into a MeridianError, so that it is not reported as a bug of this program.
+ * The SQLSTATEs are query_canceled (57014), undefined_column (42703), insufficient_privilege (42501) and
+ * dependent_objects_still_exist (2BP01).
+ */
 export function explained(error: unknown): unknown {
   if (error instanceof MeridianError || !(error instanceof Error)) return error
   const code = String(codeOf(error))

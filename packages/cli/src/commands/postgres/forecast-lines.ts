@@ -1,12 +1,16 @@
+// Prints the forecast of `meridian postgres inspect`: which statements in pg_stat_statements Meridian would refuse, or forward
+// (run in another region, which has a copy of all tenants). A move gives a tenant another owner region. A restriction limits
+// the regions that may store a tenant, so some databases lack its rows. The home is the region that writes global rows. `Need`
+// in packages/postgres/src/forecast/need.ts lists what a statement can require of its database.
 import type { Forecast, RankedStatement } from '@meridian/postgres/forecast'
 import { counted } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 
-/** Of each list, so that all fit a screen. */
+/** How many statements of each section are shown, so that all sections fit a screen. */
 const SHOWN_MAX = 3
 const INDENT = 10
 
-/** Its end has the conditions. */
+/** Shortens a statement in the middle, because its end has the WHERE clause. */
 function fitted(text: string, width: number): string {
   if (text.length <= width) return text
   const head = Math.floor(width / 3)
@@ -19,6 +23,7 @@ export function forecastLines(forecast: Forecast, width: number | undefined): st
   const gaps = unknown.map((text) => `It is unknown which statements would break: ${text}.`)
   const { refusedAwayFromHome, forwardedAfterRestriction: forwarded } = forecast
   if (calls + refusedAfterMove.length + refusedAwayFromHome.length === 0) return gaps.map(printable)
+  // A keyed statement needs only the rows of one tenant. The others need the rows of all tenants.
   const isKeyed = ({ need }: RankedStatement): boolean => need === 'row-in-copy'
   const needsAll = (statement: RankedStatement): boolean => !isKeyed(statement)
   const sections = [

@@ -1,3 +1,7 @@
+// `meridian postgres inspect` reads a database's catalog, and proposes its tables file: the YAML file that gives each table a
+// kind. A table belongs to tenants, or is global (one region writes it for all), local (each region has its own) or shared (the
+// user fills it alike everywhere). Uncertain guesses are marked REVIEW. The command also forecasts which of the database's
+// statements would break behind Meridian.
 import { writeFile } from 'node:fs/promises'
 import { inspect, proposeTenants, tablesFileText } from '@meridian/postgres/adopt'
 import { formatTable } from '@meridian/postgres'
@@ -46,7 +50,7 @@ export async function runInspect(context: CommandContext, url: string, options: 
       () => ({ ok: unfit.length === 0, ...found, text, statements }),
       () => (out === undefined ? text.trimEnd().split('\n') : report),
     )
-    // Standard output is the file.
+    // Without --out, standard output carries the tables file, so the forecast goes to standard error.
     if (out === undefined) for (const line of report) terminal.note(line)
     const kinds = [...Map.groupBy(found.tables, ({ kind }) => kind)].map(([kind, { length }]) => `${length} ${kind}`)
     const doubts = found.tables.filter(({ doubt }) => doubt !== undefined).length
@@ -78,7 +82,7 @@ async function showCandidates(context: CommandContext, db: Database, out: string
   if (first === undefined || out !== undefined) context.exitWith(EXIT_CODES.findings)
 }
 
-/** An existing file may have a person's decisions. */
+/** Overwrites a file only with --force, because the user may have corrected it by hand. */
 async function save(file: string, text: string, replaces: boolean): Promise<void> {
   try {
     await writeFile(file, text, { flag: replaces ? 'w' : 'wx' })

@@ -1,3 +1,7 @@
+// Prints the plan that the user confirms before `meridian postgres adopt` or `meridian init` puts a database behind Meridian.
+// A review, or mark, is a REVIEW comment on an uncertain guess in the tables file, which says which tables belong to tenants. A
+// claimed index stays unique in all regions, because the home (the region that writes global rows) records each value. The
+// fence is the triggers that refuse writes to tenants that a database does not own.
 import type { Finding } from '@meridian/postgres'
 import type { AdoptionPlan, Review } from '@meridian/postgres/adopt'
 import { counted } from '@meridian/topology'
@@ -11,15 +15,16 @@ import { byHandLines, standbyLines } from './restart-lines.ts'
 /** What `adopt` asks about. */
 export interface Proposal extends AdoptionPlan {
   readonly keyspace: string
-  /** The tables file, and its marks. */
+  /** The name of the tables file. */
   readonly file: string
   readonly reviews: readonly Review[]
 }
 
 type Planned = AdoptionPlan['databases'][number]
 
+/** A plan with more screen rows than this is summarized. */
 const ROWS_MAX = 32
-/** Of each part of a plan that does not fit. */
+/** The screen rows of each section of such a summary. */
 const ROWS = { reviews: 8, warnings: 4, claimed: 4, unclaimed: 2, steps: 8 }
 
 /** The plan, with the dangerous things first. Unless it `isWhole`, it is cut down to a screen. */
@@ -162,6 +167,7 @@ function briefSteps(databases: readonly Planned[], width: number): string[] {
 /** A restart comes first, because it needs a person. */
 function summaryOf(planned: Planned, width: number): string {
   const { steps } = planned
+  // A step `via` adds the tenant column to a child table, from its parent. Any other code names a problem that the step fixes.
   const children = steps.filter(({ code }) => code === 'via')
   const fixes = steps.filter(({ code }) => code !== undefined && code !== 'via')
   const codes = [...Map.groupBy(fixes, ({ code }) => code)].map(([code, { length }]) => `${length} ${code}`)

@@ -1,3 +1,7 @@
+// `meridian postgres rejoin --all` puts a keyspace (the tenants of a database, such as `shop`) back into service after its
+// databases in all regions were restored from backups. The backups can differ in age, so each range of tenants continues from
+// the database with its newest copy. The cluster's schema version is set back to that of the backups, and tenants that were
+// erased since are erased again. Then the agents, which each manage one database, open the ranges for writes.
 import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import { RestoredDatabases } from '@meridian/postgres'
@@ -36,6 +40,7 @@ export async function rejoinAll(
         .of(BackupServiceDefinition, callOptions(context))
         .restoreSchema({ keyspace, digest: restored.schema.digest, validateOnly }),
     )
+  // `hasChosenCopies` means that an earlier run has got past `keepNewest`. This call only validates.
   if (!hasChosenCopies) await restoreSchema(true)
   const erasures = hasChosenCopies
     ? []
@@ -54,6 +59,7 @@ export async function rejoinAll(
   let endedTransactions = 0
   if (!hasChosenCopies) {
     await confirm(context, yes, `${keyspace} will continue with these rows. All other copies are replaced.`, keyspace)
+    // The lock keeps the agents away from the databases until `release`.
     await restored.lock()
     await restoreSchema(false)
     await awaitSchema(context, client, plan)

@@ -1,3 +1,6 @@
+// `meridian postgres check` lists what keeps databases from working behind Meridian. `meridian postgres install` runs that
+// check, and then installs the fence: triggers that refuse writes to tenants that a database does not own. A database that has
+// rows is "adopted": it goes on accepting all writes until the cluster has assigned its tenants.
 import { check, CLAIMS_ON, hasDdlGuard, installSteps, readClaimSettings, runSteps } from '@meridian/postgres'
 import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
@@ -61,7 +64,8 @@ export async function runInstall(
     const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
     if (options.adopt === true && checked[0]?.installed === true)
       terminal.note('--adopt has no effect: only the first installation decides it')
-    // A file with choices about claims switches them on in a new keyspace. A database that joins follows the others.
+    // Claims keep unique values unique in all regions. A tables file with the key `claims` switches them on in the first
+    // installation. A database that is added later copies the settings of one that has the fence (`model`).
     const model = [...databases.values()].find((_, at) => checked[at]?.installed)
     const claims = tables.claims && (model === undefined ? CLAIMS_ON : await readClaimSettings(model))
     if (claims === CLAIMS_ON) terminal.note('the tables file has the key "claims", so unique values are claimed')
@@ -111,6 +115,7 @@ export async function runInstall(
   })
 }
 
+/** What `check` needs to try logical replication (a stream) between the databases. Undefined with --no-streams. */
 const trialOf = (
   { signal }: CommandContext,
   { streams }: SetupOptions,

@@ -1,3 +1,7 @@
+// `meridian replication show`, `list` and `set`: how many copies of the data are wanted, where they are, and how far they lag.
+// A keyspace, such as `cities`, is divided into ranges of keys. A range has an owner region, and standby regions that can take
+// it over. It consists of shards. In each of these regions, a shard has replicas on nodes (the processes that store data), and
+// one replica leads. A region is "silent" if it does not answer.
 import type { Command } from 'commander'
 import { Option } from 'commander'
 import type { CallOptions, Control, Mutated } from '@meridian/client'
@@ -86,6 +90,7 @@ function addShow(group: Command): void {
         const { layout } = context.terminal
         const all = map.global.ranges.list(place?.keyspace).filter((range) => place === undefined || isIn(place, range))
         const silent = await silentRegions(context, connection.client)
+        // Ranges with a node pool are those of PostgreSQL.
         const pooled = all.filter(({ pool }) => pool !== undefined)
         const rows = await replicaRows(context, connection.client, pooled, silent)
         const ranges = replicationOf(map, all, silent, rows)
@@ -220,6 +225,7 @@ function addSet(group: Command): void {
       if (complaint !== undefined) throw new MeridianError('INVALID_ARGUMENT', `nothing was changed: ${complaint}`)
       const others = ({ owner }: RangeDescriptor): RegionId[] => (standbys ?? []).filter((region) => region !== owner)
       const changed = new Map<RangeId, RangeDescriptor>()
+      // Commits a change in batches, or only computes its result in a dry run. `changed` collects the new records.
       const change = async (
         some: readonly RangeDescriptor[],
         commandFor: (batch: readonly RangeDescriptor[]) => Change,
@@ -251,7 +257,9 @@ function addSet(group: Command): void {
         first !== undefined &&
         rest.length > 0 &&
         (await globalRowsNote(connection.client, first, call)) !== undefined
-      // The first range has the global rows. Every owner needs them, and a standby gets them first and loses them last.
+      // The first range has the global rows, such as users, and its owner is the home. Every region that owns tenants needs
+      // those rows, so it stays a standby of the first range (`kept`). A new standby gets them first, and a former one loses
+      // them last.
       const kept = hasHome
         ? [...new Set(rest.map(({ owner }) => owner))].filter(
             (each) => each !== first.owner && !standbys.includes(each),

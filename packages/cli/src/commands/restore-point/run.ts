@@ -1,3 +1,6 @@
+// `meridian restore-point create`, `list` and `show`. A restore point is a recovery target for each database of a keyspace (the
+// same tenants in all regions), at which the databases agree. Writes pause briefly while it is made. The points are stored in
+// the databases themselves. An `Archiver` tells how far a database has archived its WAL.
 import { unlessAborted } from '@meridian/loop'
 import { formatAddress, readInstallation, withDatabase } from '@meridian/postgres'
 import type { Database, DatabaseAddress } from '@meridian/postgres'

@@ -1,3 +1,6 @@
+// `meridian schema baseline` records the tables that the databases of a keyspace have now as a schema version, without running
+// any SQL of a migration. It refuses if the databases differ. With a folder and `--at`, the migration files up to that one
+// count as applied, so `schema apply` continues after them.
 import { baselineOf, definitionOf, filesUpTo, readSchema } from '@meridian/postgres/migrations'
 import type { Schema } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
@@ -54,6 +57,7 @@ export async function runBaseline(
 
   const { state } = present
   const version = baselineOf(first.schema, named ?? state.files)
+  // A rollout distributes the version to all regions. Nothing is applied, so it need not wait (soak) between regions.
   const start = { ...options, policy: policyOf({ soak: '0' }), checkOnly: false, wait: true }
   const rollout =
     ok && !dryRun ? await rollOut(context, present, [{ version, schema: first.schema }], start) : undefined

@@ -1,3 +1,9 @@
+// `meridian schema run` lets a migration tool, such as Prisma, change all databases directly. This file records the result in
+// the control plane as a new schema version. A rollout distributes a version to the agents, which each manage one database.
+// The new tables are known only when the tool has ended. Until then, no tenant may move, and no other rollout may begin. So
+// `begin` starts a rollout that has only the first stage, the check, just to keep those away. The agents let that check wait
+// while the `MigrationLogin` (the command's sessions in all databases) holds an advisory lock, so it also ends if the command
+// dies. `end` then rolls out the real version.
 import type { MeridianClient } from '@meridian/client'
 import { baselineOf } from '@meridian/postgres/migrations'
 import type { FoundSchema, MigrationLogin, Plan } from '@meridian/postgres/migrations'
@@ -12,22 +18,19 @@ import { policyOf } from '../rollout/options.ts'
 import { readPresent, rollOut } from './rollout.ts'
 import type { Present } from './rollout.ts'
 
-/** How the description of such a version begins. */
+/** How the description of a version from `schema run` begins. */
 export const RUN = 'schema run'
 const POLL_EVERY_MS = 100
-/** How long a transfer that runs is waited for, ms. */
+/** How long a rollout waits for a running transfer of tenants to another region, ms. */
 const BUSY_MS_MAX = 30_000
 
-/**
- * Makes a run of a migration tool a version. Its tables are known only at its end. Until then, a check of the next
- * version keeps transfers and other rollouts away. The agents end that check when the login is gone, however it went.
- */
+/** The schema version that one `schema run` makes. */
 export class RunVersion {
   readonly #context: CommandContext
   /** The tool's output must not be mixed with the stages of a rollout. */
   readonly #quiet: CommandContext
   #present: Present
-  /** The operation of that check. */
+  /** The operation id of the check-only rollout that `begin` has started. */
   #check: string | undefined
 
   private constructor(context: CommandContext, present: Present) {
@@ -49,7 +52,12 @@ export class RunVersion {
     return new RunVersion(context, present)
   }
 
-  /** Before the first change. */
+  /**
+   * Runs before the tool's first change. A keyspace without a version first gets a baseline: a version that only records the
+   * existing tables.
+   *
+   * @param hold takes the advisory lock that makes the agents' checks wait
+   */
   async begin(hold: () => Promise<void>, found: FoundSchema): Promise<void> {
     const { schema } = found
     if ((await this.#refresh()).number === 0) {
@@ -61,7 +69,11 @@ export class RunVersion {
     this.#check = (await this.#rollOut(version, found, true))?.operation
   }
 
-  /** Also records what an earlier run has committed before it died. @returns the new version, if there is one */
+  /**
+   * Waits for the check to end, and makes a version of all committed changes, including those of an earlier run that died.
+   *
+   * @returns the new version; undefined if nothing has changed
+   */
   async end(login: MigrationLogin, program: string): Promise<Version | undefined> {
     const context = this.#context
     const { client, keyspace } = this.#present
@@ -83,6 +95,7 @@ export class RunVersion {
       ...baselineOf(found.schema, this.#present.state.files),
       label: this.#label,
       description: `${RUN}: ${program}`,
+      // Each migration transaction raises this counter. By it, an agent verifies that its database has them all.
       freezes: found.freezes,
     }
     return (await this.#rollOut(version, found, false))?.active
@@ -103,7 +116,8 @@ export class RunVersion {
     checkOnly: boolean,
   ): ReturnType<typeof rollOut> {
     const { clock, signal, terminal } = this.#context
-    // `run` keeps transfers away, and puts all regions into one wave. `needsNoCheck` explains what agents do with the values.
+    // The hint `run` keeps transfers away, and sends the version to all regions at once. `needsNoCheck` in
+    // packages/postgres/src/schema/run/await-login.ts explains what agents do with the values.
     const hints = { run: checkOnly ? 'hold' : 'true', ...(tablesDigest !== undefined && { tables: tablesDigest }) }
     const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly, hints }
     for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * POLL_EVERY_MS, signal)) {

@@ -1,3 +1,7 @@
+// `meridian schema run shop -- prisma migrate deploy` runs the user's own migration tool against the databases of all regions.
+// The tool connects to a local listener that looks like one PostgreSQL. Behind it, a `MigrationLogin` has sessions in every
+// database, and commits each transaction in all of them while the application's writes pause. Afterwards, `RunVersion` records
+// the new tables as a schema version in the control plane.
 import { basename } from 'node:path'
 import { formatTable, rowConstraintWarnings, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress, QualifiedName } from '@meridian/postgres'
@@ -57,6 +61,7 @@ export async function runMigrationTool(
     note: (text) => terminal.note(text),
     beforeChanges: (hold, before) => version.begin(hold, before),
   })
+  // `isWhole`: every database has every tenant. `isLeadWhole`: at least the lead does, whose answers the tool gets.
   const { members, pauseMs, defaults, isWhole, isLeadWhole } = login.databases
   const databases = members.map(({ node }) => node)
   const warning =
@@ -102,7 +107,7 @@ export async function runMigrationTool(
   const pausedMs = pauses.reduce((sum, each) => sum + each.pauseMs, 0)
   const longestPauseMs = pauses.reduce((most, each) => Math.max(most, each.pauseMs), 0)
   const late = [...new Set(pauses.flatMap((each) => each.late))]
-  // Many drivers hide the error of a connection that has ended.
+  // Report it here if a transaction has exceeded the pause limit, because many drivers hide the error of a closed connection.
   const expiry = pauses.findLast((each) => each.expiry !== undefined)?.expiry
   terminal.show(
     () => ({
@@ -157,6 +162,7 @@ async function constraintWarnings([address]: readonly DatabaseAddress[]): Promis
 
 const decisionLine = ({ kind, why, ...table }: Decision): string => `${formatTable(table)} is a ${kind} table: ${why}`
 
+/** The kinds (tenant, global, local or shared) that the user has chosen for tables, by options or in a tables file. */
 async function chosenKindsOf(keyspace: KeyspaceName, options: RunOptions): Promise<ChosenKinds> {
   const file = await loadTables(options.tables)
   if (file !== undefined && file.keyspace !== keyspace)

@@ -1,3 +1,6 @@
+// The connections of `meridian tenant export`, `restore` and `erase`. `withTenant` asks the cluster which region owns the
+// tenant. `openDatabases` connects to the databases of its keyspace (such as `shop`) in all regions, as far as they answer, and
+// finds the one that takes the tenant's writes. A database goes by the name of its agent, the process that manages it.
 import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import { connect, findInstallation, formatAddress, readInstallation, value } from '@meridian/postgres'
@@ -14,8 +17,6 @@ import type { CommandContext } from '../../program/program.ts'
 import { explained, findKeyspaceDatabases } from '../postgres/databases.ts'
 import { tenantIn } from './tenant-path.ts'
 import type { TenantPath } from './tenant-path.ts'
-
-// Connects `tenant export`, `restore` and `erase` to the cluster, and to those databases of the keyspace that answer.
 
 export interface TenantDataOptions {
   readonly config?: string
@@ -124,6 +125,7 @@ export async function openDatabases(
     clock,
     signal,
     everyMs: 200,
+    // During a move, no database owns the tenant for a moment. Do not wait if the owner may be one that did not answer.
     limitMs: unreached.size > 0 ? 0 : options.wait,
   })
   if (owner !== undefined) return { databases, unreached, owner }
@@ -134,7 +136,10 @@ export async function openDatabases(
   )
 }
 
-/** What a person must confirm before a restricted tenant's rows are written to this machine. Empty without a rule. */
+/**
+ * What a person must confirm before rows are written to this machine, if a residency rule limits the regions that may store the
+ * tenant. Empty without such a rule.
+ */
 export const residencyWarning = ({ name, residency }: LocatedTenant, folder: string): string =>
   residency.length === 0
     ? ''

@@ -1,3 +1,6 @@
+// The console's page of one range: an interval of tenants (keys) with one owner region, and copies in its standby regions. It
+// shows the range that contains the `key` of the URL, with its shards (the parts that one node leads each) and its transfers
+// (planned changes of the owner). The generation rises with each new owner or bounds, and a shard's epoch with each new leader.
 import type { JSX } from 'preact'
 import { answer, api } from '../../api/client.ts'
 import type { Schemas } from '../../api/client.ts'
@@ -60,7 +63,7 @@ export function RangeScreen({ keyspace }: { readonly keyspace: string }): JSX.El
 
 interface DetailsProps {
   readonly described: Schemas['DescribeRangeResponse']
-  /** The address names a key inside the range. */
+  /** The URL names a key other than the range's first, so the shard with that key is marked. */
   readonly isSearch: boolean
 }
 
