@@ -13,6 +13,10 @@ import { promotedWallMs } from './promotion-status.ts'
 //
 // A shard is an interval of tenants, and is "led here" if this database takes its writes. That needs a region lease,
 // the region's time-limited right to write. The node lease shows that the region counts this agent as alive.
+//
+// A standby is another region's database that replicates a shard, and a stream is that logical replication. The retention slot
+// has no subscriber, and keeps WAL for listing the transactions that a failover loses. `force-open` is the operator's emergency
+// command that opens a database without a lease.
 
 export interface AgentStatus {
   readonly isReady: boolean
@@ -68,6 +72,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   const led = assignments.filter(({ role }) => role === 'leader')
   const withoutLease = led.filter(({ leased }) => !leased).length
   const notes = [
+    // `life` is the node epoch, the number of this agent's registration with its region.
     run.life === undefined &&
       (run.isRefused
         ? 'the region refuses this database as an old copy. If it replaces the former one, run `meridian postgres rejoin URL`'
@@ -81,6 +86,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     ...[whyNoStandbyOfHome(reported) ?? []].flat(),
     ...obstacleNotes(reported, positions),
     ...run.notes,
+    // Breaches are violated assumptions about the database that the agent cannot repair.
     ...run.breaches,
     slotBytes > limits.slotBytesMax / 2 &&
       `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own when their readers are ${limits.slotBytesMax} behind`,

@@ -26,8 +26,13 @@ import { changeCopies } from '../streams/steps/copies.ts'
 import { unpublish } from '../streams/steps/publications.ts'
 import { unsubscribe } from '../streams/steps/streams.ts'
 
-// The databases' side of `meridian postgres rejoin --all`. The agents leave restored databases alone (`await-rejoin.ts`)
-// until the last step, so an interrupted command finds the same rows again, and chooses the same copies.
+// The database work of `meridian postgres rejoin --all`, which an operator runs after restoring all databases of a keyspace (one
+// application's tenants) from backups. The backups may end at different times. So for each key (tenant), the command keeps the
+// newest copy of its rows, gives the other copies up (`void`), and removes the old subscriptions.
+//
+// Each database's agent, the process that manages it, waits until the last step (`await-rejoin.ts`). So an interrupted command
+// finds the same rows again, and chooses the same copies. The home is the database that writes the global rows, which belong to
+// no tenant.
 
 interface Member {
   readonly node: NodeId
@@ -117,7 +122,7 @@ export class RestoredDatabases {
     return { sources: within(this.#newest, keys), missing: minus([keys], this.#newest) }
   }
 
-  /** The roles that follow the home and may log in, as the backups have them. */
+  /** The login roles that Meridian copies from the home to all databases, as the backups have recorded them. */
   async logins(): Promise<string[]> {
     const records = await Promise.all(
       this.#members.map(
@@ -137,7 +142,10 @@ export class RestoredDatabases {
     }
   }
 
-  /** Ends the mixed transactions that were prepared at the home, as their origins have decided. Returns their number. */
+  /**
+   * Commits or rolls back the prepared halves of mixed transactions, and returns their number. Such a transaction writes a tenant
+   * in one database, its origin, and prepares its global rows at the home. The origin has recorded the outcome.
+   */
   async endPreparedTransactions(): Promise<number> {
     let count = 0
     for (const { db } of this.#restored) {
@@ -154,12 +162,15 @@ export class RestoredDatabases {
 
   /** Leaves one copy of each key, and removes the replication of the time of the backups. No row is deleted yet. */
   async keepNewest(): Promise<void> {
-    // Sealing changes the position of a copy. So all others are given up first, and no later run can prefer one of them.
+    // Sealing a chosen copy (recording that nothing changes it any more) alters its position, by which copies are ranked. So all
+    // outdated copies are given up first, and a repeated run cannot prefer one of them.
     for (const { db, state } of this.#restored) {
       for (const { name } of state.streams) await stopSubscription(db, name)
       await durably(db, () => changeCopies(db, (now) => outdatedCopies(now, this.#newest)))
     }
     for (const { db, state } of this.#restored) {
+      // Clear what the backup has preserved: an emergency `force-open`, a pause of writes, and the positions of later owners.
+      // Then empty the fence, the list of ranges that this database may write.
       await db.query(`${END_FORCED} ${END_PAUSE}; delete from meridian.successor`)
       const shards = (await readFenceRows(db)).map(({ shard }) => shard)
       if (shards.length > 0) await removeShards(db, shards)
@@ -174,6 +185,7 @@ export class RestoredDatabases {
   async release(): Promise<void> {
     for (const { db } of this.#restored)
       await durably(db, () => db.query(`update meridian.restore set prepared_in = ${BOOT_ID_SQL}`))
+    // `resumed` means that the database has passed the check for a restore. `true` accepts the loss of later writes.
     for (const { db, state } of this.#restored) if (state.standing !== 'resumed') await rejoin(db, true)
     for (const { db } of this.#restored) await db.query('select pg_advisory_unlock_all()')
   }

@@ -35,6 +35,9 @@ import { unfinishedPromotion } from './promotion-status.ts'
 // The agent's gRPC service for questions about the contents of its database: tenant sizes, tables and their problems,
 // disk space, and mixed writes. A mixed write is a transaction that writes both a tenant's rows and global rows. Only
 // one region, the home, may write global rows, so such a transaction would fail if the tenant moved elsewhere.
+//
+// The agent is the process that manages one database, and a keyspace is the set of tenants that it serves. A span is a range of
+// tenants. `session.forSteps` is one of the agent's connection pools.
 
 /** Rethrows an error for a gRPC response. Any error but a `MeridianError` becomes UNAVAILABLE. */
 export function failed(error: unknown): never {
@@ -85,6 +88,7 @@ export function tenantService(current: () => AgentRun): Service {
         throw new MeridianError('REQUEST_TOO_LARGE', `spans: at most ${TENANT_ORDERS_MAX}`)
       return { counts: await countReferences(current(), keyspace, spans.map(keysOfSpan)).catch(failed) }
     },
+    // A claimed index is a unique index whose values Meridian keeps unique across all regions.
     listClaimedIndexes: async () => {
       const claimed = await current().session.forSteps.use(readClaimedIndexes).catch(failed)
       return { indexes: claimed.map(({ index }) => index), claimed }
@@ -109,6 +113,7 @@ export function tenantService(current: () => AgentRun): Service {
 /** No caller waits longer for a count. */
 const COUNT_TIMEOUT = '5s'
 
+/** Counts the global rows that refer to the tenants in these ranges by foreign keys. */
 async function countReferences(
   run: AgentRun,
   keyspace: string,
@@ -119,6 +124,8 @@ async function countReferences(
   const keys = await forSteps.use(readKeysToTenants)
   if (keys.length === 0) return []
   const { local } = await run.read(false)
+  // Rows are current if this database owns them (`leading`), replicates them (`following`), or has had them since before any
+  // owner was assigned (`unclaimed`). Global rows belong to the first range, which starts at the empty key.
   const current = local.copies.filter((copy) => copy.state === 'leading' || copy.state === 'following')
   const present = union([...current, ...local.unclaimed])
   const hasGlobalRows = present[0]?.start === EMPTY_KEY

@@ -13,9 +13,13 @@ import { needsOf } from './need.ts'
 import type { Need, Needed } from './need.ts'
 import { shownText } from './seen.ts'
 
-// Predicts for `meridian postgres inspect` which of an application's statements would stop working once its tenants are
-// spread over regions. It runs the proxy's analyzer and routing function over `pg_stat_statements`. A statement's need is what it requires
-// of the placement of tenants: `select * from jobs for update`, for example, needs one database to own them all.
+// Predicts for `meridian postgres inspect` which of an application's statements would stop working once its tenants are spread
+// over regions. It runs the proxy's analyzer and routing function over `pg_stat_statements`. A statement's need is what it
+// requires of the placement of tenants: `select * from jobs for update`, for example, needs one database to own them all.
+// `need.ts` lists the needs.
+//
+// A tenant's owner is the one database that may write it. A restriction keeps a tenant's rows out of some regions. A shape is a
+// statement's text without its literals, and its `reach` is `none` if it uses no tenant table.
 
 export interface RankedStatement extends Pick<Needed, 'route'> {
   /** The statement without its literals and comments. */
@@ -39,8 +43,10 @@ export interface Forecast {
   readonly refusedAfterMove: readonly RankedStatement[]
   /** Statements that may be refused once a region no longer has a copy of every tenant, even if another region has one. */
   readonly refusedAfterRestriction: readonly RankedStatement[]
-  /** Statements that such a region forwards to an owner with a copy of every tenant. They are refused if there is none.
-   * One with the route `probed` is refused only if its rows have two owners, too. */
+  /**
+   * Statements that such a region forwards to an owner with a copy of every tenant. They are refused if there is none. For one
+   * with the route `probed`, the proxy can instead ask all owners for its rows, so it is refused only if they have two owners.
+   */
   readonly forwardedAfterRestriction: readonly RankedStatement[]
   /** Statements that need a current copy of all tenants, and so wait while another region is unreachable. */
   readonly waitingInOutage: readonly RankedStatement[]
@@ -159,6 +165,7 @@ async function readHistory(db: Database): Promise<History> {
     ]
     return {
       statements: all.flatMap(({ query, calls, isHidden }) =>
+        // `isMarked` recognizes Meridian's own statements.
         query === null || isHidden || isMarked(query) ? [] : { query, calls },
       ),
       since: info?.since?.toISOString() ?? null,
@@ -179,6 +186,7 @@ async function readHistory(db: Database): Promise<History> {
 /** Returns the indexes that would confine a statement that compares a unique column by `upper` or `lower`. */
 function missingIndexes({ probePlan }: StatementAnalysis, catalog: Catalog): string[] {
   return (probePlan?.uses ?? []).flatMap(({ table, tenant, pins, filter }) => {
+    // A table with `pins` is confined to certain tenants already. `ofColumn` below is the function, `upper` or `lower`.
     if (tenant === undefined || pins !== undefined || filter.kind !== 'and') return []
     const keys = catalog.tables.get(table.name)?.find(({ stored }) => stored.schema === table.schema)?.keys
     return filter.parts.flatMap((part) =>

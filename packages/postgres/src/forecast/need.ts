@@ -1,9 +1,11 @@
-// Derives where tenants must live for a statement to keep working, by trying the statement out in several placements. Proxies
-// report these needs to the servers, whose dry runs compare them with a planned placement. `inspect` lists statements by them.
+// Derives where tenants must live for a statement to keep working, by trying the statement out in several placements. For
+// example, `select * from jobs for update` needs one database to own all tenants. Proxies report these needs, so that the dry run
+// of a move can warn of what it would break. `meridian postgres inspect` lists statements by them.
 //
-// A tenant's owner is the one database that may write it; others may have a copy. The home is the database that writes
-// global rows, which belong to no tenant. A session "has a tenant" if it has declared one to the proxy. A statement's
-// reach is `open` if nothing confines it to certain tenants.
+// A tenant's owner is the one database that may write it; others may have a copy, unless a restriction keeps it out of their
+// region. The home is the database that writes global rows, which belong to no tenant. A session "has a tenant" if it has
+// declared one to the proxy. A statement's reach is `open` if nothing confines it to certain tenants. Pins are the values that do
+// confine it, and probes are queries with its own conditions, which find its tenants.
 
 import { USES } from '../routing/per-database.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
@@ -53,7 +55,10 @@ export interface Needed {
   readonly route?: 'forwarded' | 'owner' | 'probed' | undefined
 }
 
-/** Some other tenant has moved to another region. */
+/**
+ * Some other tenant has moved to another region. `own` is the session's database, and `complete` lists the databases that have a
+ * copy of all tenants.
+ */
 const SPLIT: Placement = { tenantAt: 'own', homeAt: 'own', complete: ['own', 'other'] }
 /** The statement's tenant has moved. */
 const MOVED: Placement = { ...SPLIT, tenantAt: 'other' }

@@ -1,3 +1,5 @@
+// Remembers which statements a proxy has recently refused, so that `meridian status` can show them to the operator.
+
 /** A statement that Meridian has refused. It has no literals and no comments, so it may leave its region. */
 interface Refused {
   /** Empty if the statement is not known. */

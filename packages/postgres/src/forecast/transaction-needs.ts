@@ -7,8 +7,12 @@ import type { Need, Needed } from './need.ts'
 // Statements that each work after a move can still fail together, because a transaction runs in one database. For example,
 // `NOTIFY news` binds its transaction to the session's database, so a following UPDATE cannot go to the
 // owner of its tenant.
+//
+// A proxy uses this file to record such needs, which are conditions on where tenants live (`need.ts` lists them), so that the
+// preview of a move can warn of them. The owner is the one database that may write a tenant, and the home is the one that writes
+// global rows. A session has a tenant if it has named one, as by `SET LOCAL meridian.key`.
 
-/** How a transaction holds rows. The verb continues "This transaction". */
+/** Whether a transaction has written rows, or only locked them. The verb continues "This transaction". */
 type Hold = 'writes' | 'locks' | undefined
 
 const holdOf = ({ writes, locks }: StatementAnalysis, kind: 'tenant' | 'global', before?: Hold): Hold =>
@@ -25,7 +29,7 @@ export class TransactionNeeds {
   #createsTenant = false
   /** A write of global rows can be repeated in any database, but their locks exist only at the home. */
   #locksGlobal = false
-  /** The needs of the whole transaction that one of its statements has been given. */
+  /** The needs of the whole transaction that have been reported already. Each is attributed to one statement only. */
   readonly #given: Need[] = []
 
   /** Returns the needs of the transaction's next statement. The parameters are those of `needsOf`. */
@@ -34,6 +38,7 @@ export class TransactionNeeds {
     if (analysis.regional !== undefined && lockStatementIn(analysis.shape) !== undefined) return []
     const needs = this.#ownNeeds(analysis, hasTenant, regional)
     const isFirst = (this.#tenant ?? this.#global ?? this.#regional ?? this.#homeOnly) === undefined
+    // An INSERT without pins (values that name a tenant) lets the database generate the id of a new tenant.
     this.#createsTenant ||= this.#tenant === undefined && analysis.reach === 'insert' && analysis.pins.length === 0
     this.#tenant = holdOf(analysis, 'tenant', this.#tenant)
     // With a named tenant, `needsOf` covers global row locks, advisory locks, notifications and local tables.
@@ -63,6 +68,7 @@ export class TransactionNeeds {
     })
   }
 
+  /** Returns the needs that arise from combining the statements so far. */
   #together(): Needed[] {
     const needs: Needed[] = []
     const add = (need: Need, first: string, second: string): void =>

@@ -1,6 +1,9 @@
 // Plays one statement through the proxy's own routing function, in an imagined cluster of two healthy databases: the session's
-// `own` and one `other`. This shows what a placement of tenants would do to the statement. A tenant's owner is the one database
-// that may write it, and the home is the database that writes global rows.
+// `own` and one `other`. This shows what a placement of tenants would do to the statement, such as whether `UPDATE orders ...`
+// still works after its tenant has moved. `routing/facts.ts` explains each fact that is invented here.
+//
+// A tenant's owner is the one database that may write it, and the home is the database that writes global rows. Pins are the
+// values that confine a statement to certain tenants. Its `reach` is `open` if it may use any tenant.
 
 import type { Facts, Owned, ProbeExtent } from '../routing/facts.ts'
 import type { Route } from '../routing/outcomes.ts'
@@ -106,7 +109,7 @@ function fenceVerdict(
   const at = { analysis, facts, owner: 'unknown' } as const
   if (writes.has('tenant') && database !== tenantAt)
     return copyTenant === undefined && mayGo(at, 'owner') ? tenantAt : 'refused'
-  // `TransactionNeeds` announces a session that writes global rows in the database of its tenant.
+  // A session with a tenant may write global rows in its own database. `transaction-needs.ts` reports that need separately.
   if (!writes.has('global') || database === homeAt || (facts.session.hasTenant && database === 'own')) return 'accepted'
   const holdsTenant = ownsAll !== true && (writes.has('tenant') || locks.has('tenant'))
   return !holdsTenant && mayGo(at, 'home') ? homeAt : 'refused'
@@ -114,6 +117,7 @@ function fenceVerdict(
 
 const [yes, no] = [(): boolean => true, (): boolean => false]
 
+/** Invents what the proxy would know at this point of the trial. */
 function factsOf(
   analysis: StatementAnalysis,
   { hasTenant, regional, bond }: Circumstances,
@@ -196,6 +200,7 @@ function factsOf(
   }
 }
 
+/** Invents the answers to the questions that the routing function may ask. */
 function answersOf(
   analysis: StatementAnalysis,
   hasTenant: boolean,

@@ -24,6 +24,10 @@ import type { CheckOptions, Question, Refusal } from './transaction-check.ts'
 //
 // A transaction asks each time that it runs its deferred triggers, as with SET CONSTRAINTS ALL IMMEDIATE.
 // Nothing is stored. If the agent or a link fails in step 4, the locks end early, and the sweeper reports any new orphan.
+//
+// A global row belongs to no tenant. Every region has a copy, and only one database, the home, writes it. The agent is the
+// process that manages a database, and the sweeper is its part that runs cascades (`sweeper.ts`). The keys that a transaction
+// sends are a question. It has a ticket as its id, and arrives in packets through a mailbox in the database.
 
 /** The limit for transactions with checked deletes. Each uses one connection to every database until it ends. */
 const TRANSACTIONS_MAX = 8

@@ -141,8 +141,9 @@ export class Sweeper {
       }
       for (const [node, peer] of peers) {
         const before = tombstones
-        // A string as its state means that the database is unreachable. No tombstone may be removed then.
+        // A peer's state is a string, the reason, while its database is unreachable. No tombstone may be removed then.
         tombstones = typeof peer.state === 'string' ? NONE : await peer.use(PEER_CONNECTION, ask, signal)
+        // The JSON text is shorter if this database has not swept some of the tombstones.
         if (tombstones.length < before.length) awaited ??= node
         if (tombstones === NONE) return NONE
       }
@@ -169,6 +170,7 @@ const IS_BEHIND = `select true from (select distinct stream from meridian.copy w
 const REMOVE = `delete from meridian.tombstone
   where (relation, key) in (select * from jsonb_to_recordset($1) g (relation text, key jsonb))`
 
+/** Reads all tombstones in key order. Each query continues after the last element of the previous batch. */
 async function* batches(db: Database): AsyncGenerator<Tombstones> {
   const next = `select jsonb_agg(t order by relation, key)::text from (
     select * from meridian.tombstone where (relation, key) > (coalesce($1::jsonb -> -1 ->> 'relation', ''), coalesce($1::jsonb -> -1 -> 'key', '{}'))

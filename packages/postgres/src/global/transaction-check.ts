@@ -16,7 +16,12 @@ import { checkDelete, deleteAfter, NOT_READY, ownedRanges } from './owner-calls.
 import type { DeletedKeys, HomePosition } from './owner-calls.ts'
 import { RowHolder } from './row-holder.ts'
 
-// Steps 2 to 4 of the protocol in `reference-checker.ts`, for one deleting transaction.
+// Checks one transaction's deletes of global rows against the foreign keys in other regions. Example: a user is deleted at the
+// home, the database that writes global rows, while eu-west has a ticket by that user. The delete must then fail.
+//
+// The transaction sends the deleted keys to its database's agent (a question, identified by a ticket), and waits. The agent tries
+// the same delete in each other database (peer), in an open transaction called a holder. The holder's locks keep new references
+// out until the real delete arrives by replication, or is rolled back. `reference-checker.ts` has the whole protocol.
 
 /** A check is repeated for this long while some tenant has no owner that answers, as during a move. */
 const ATTEMPTS_MS = 3_000
@@ -68,6 +73,7 @@ export class TransactionCheck {
   readonly #holders = new Map<Peer | undefined, RowHolder>()
   /** The tickets of the accepted questions, oldest first. A rollback to a savepoint ends the latest ones. */
   readonly #accepted: number[] = []
+  // False for a mixed transaction, which runs at a tenant's owner and has its global rows committed at the home.
   #isAtHome = false
 
   constructor(options: CheckOptions) {
@@ -185,12 +191,17 @@ export class TransactionCheck {
         else reason = `${node}: ${messageOf(error)}`
       }
     })
+    // This database alone may own all tenants. Otherwise, if all peers have answered without a verdict, the result is undecided.
     cover([])
     void Promise.all(checks).then(() => verdict.resolve({ reason }))
     return await verdict.promise
   }
 
-  /** Returns a position that the other databases must reach, so that no earlier change of the rows is still on its way. */
+  /**
+   * Returns the home's present LSN, which the other databases must reach, so that no earlier change of the rows is still on its
+   * way. `ask_receipt` sends it to all subscribers, and each records it once it has applied everything before. `owns(null)` is
+   * true only at the home.
+   */
   async #homePosition(): Promise<HomePosition | Undecided> {
     const { session, peers, at } = this.#options
     const ask = async (db: Database): Promise<HomePosition | undefined> =>
@@ -228,6 +239,7 @@ function refusalOf(error: unknown, node: string): Refusal | undefined {
     const { name: reason, ...fields } = namedRefusal('cascade-leaves-region', { action })
     return { ...fields, reason }
   }
+  // These SQLSTATE classes are transient: connection, rollback, resources, operator intervention and transaction state.
   if (code === NOT_READY || /^(?:08|40|53|57|25)/.test(code)) return undefined
   // The message of an application's trigger may have a tenant's data, which must not reach the log of another region.
   const shown = WITHOUT_VALUES.test(code) ? message : 'meridian: the cascade of this delete fails in another region'

@@ -21,6 +21,9 @@ import type { RecoveryTarget } from './target.ts'
 //
 // The pause is that of a migration that changes nothing (see `schema/run/record.ts`). So the agents end it when this process
 // disconnects, whether after an error or a kill, or when it exceeds its limit.
+//
+// A keyspace is one application's tenants, with a database in each region. The home is the database that writes global rows, such
+// as users. An agent is the process that manages one database.
 
 /**
  * The pause begins this long after a whole second. It must include a whole second and the round trips after that, so it then
@@ -47,6 +50,7 @@ export const createPoint = (options: PointOptions): Promise<RestorePoint> =>
     await clock.sleep((1_000 + BEGIN_AT_MS - (Date.now() % 1_000)) % 1_000, signal)
     const [createdAt, begunMs] = [new Date().toISOString(), clock.nowMs()]
     const targets = await targetsInPause(databases, id, signal).catch(refuse)
+    // Marking the empty migration as undone ends the pause.
     await databases.each((db) => undoRecord(db, id)).catch(refuse)
     const point = { keyspace, name, createdAt, pausedMs: Math.round(clock.nowMs() - begunMs), targets }
     await databases.each((db, { node }) =>
@@ -89,6 +93,7 @@ async function whenReady<T>(options: PointOptions, work: (databases: Databases) 
   }
 }
 
+/** Refuses if the databases differ in their schema version, or if two of them own (`leading`) the same tenants. */
 function assertAgreement({ members }: Databases): void {
   if (new Set(members.map(({ state }) => state.schema.level)).size > 1)
     refuse('the databases have different versions of the schema')
@@ -109,6 +114,7 @@ function targetsInPause(databases: Databases, id: string, interrupted: AbortSign
       awaited = 'a database does not answer'
       await Promise.all([
         databases.each((db) => pauseRecord(db, id, endMs - clock.nowMs()), signal),
+        // A barrier is the heartbeat row after a database's last write. Once all have arrived, no row is on its way.
         databases.awaitBarriers(signal, (why) => (awaited = why)),
       ])
       awaited = 'a database has not returned its target'

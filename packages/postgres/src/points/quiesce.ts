@@ -6,12 +6,14 @@ import { READ_LEASE } from '../stored/fence/read-lease.ts'
 import { pauseSql } from '../stored/pause.ts'
 import { awaitRunning } from './running.ts'
 
-// The first step of a restore point: the proxies hold new transactions back until no database has a running writer. That can
-// be a deadlock. Example: a job updates a row, and writes an audit record on a second connection before it commits. The pause
-// waits for the first connection, and holds the second.
+// Stops all writers, as the first step of creating a restore point (a recovery target at which all databases agree). The proxies
+// make new transactions wait until no database has a running writer. That can deadlock. Example: a job updates a row, and writes
+// an audit entry on a second connection before it commits. The pause waits for the first connection, and blocks the second.
 //
-// So it waits in rounds. After a round in which any database had a writer left, the proxies of all databases admit the
-// transactions that they hold. That also keeps one slow transaction from stopping all tenants.
+// So the pause works in rounds. After a round in which any database had a writer left, the proxies of all databases let the
+// waiting transactions through. That also keeps one slow transaction from stopping all tenants.
+//
+// The pause is that of a migration, with its record in `meridian.migration` (see `schema/run/record.ts`).
 
 /** How long a proxy gets to confirm that it has received a notification. One that is late can cause 40001, but no wrong point. */
 const PROXY_MS_MAX = 1_000
@@ -64,6 +66,7 @@ export async function quiesce(
     if (writer === undefined) return
     waitsFor(writer)
     roundMs = Math.min(roundMs * ROUND_GROWTH, WRITERS_MS_MAX)
+    // Later rounds begin by telling the proxies to let the waiting transactions through.
     begin = (db) => [
       db.query(READ_LEASE.admitSql),
       awaitProxies(db, PROXY_MS_MAX),

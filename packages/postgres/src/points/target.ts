@@ -9,11 +9,13 @@ import { MIGRATION_PAUSES } from '../stored/sql/migration-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { waitSql } from '../stored/wait-sql.ts'
 
-// Reads one database's recovery target during the pause of a restore point, and proves that the pause has outlasted it. If
-// the home resumed its writes early, for example, a new user could reach another database before that database's target.
+// Reads one database's target for point-in-time recovery. A restore point is a set of such targets, taken while all writes are
+// paused, so that the restored databases agree. This file also proves that the pause has outlasted the target. If the home (the
+// database that writes global rows) resumed early, a new user could reach another database before that database's target.
 //
-// A barrier is the heartbeat row after a database's last write. A database withdraws it, in all its streams, before it
-// writes again. So unchanged barriers prove that no row was written here, and that none has arrived.
+// A mark is a heartbeat row in logical replication (a stream), and a barrier is the mark after a database's last write. A
+// database withdraws its barrier, in all its streams, before it writes again. So unchanged barriers prove that no row was written
+// here, and that none has arrived.
 
 /** Where the recovery of one database must stop. `lsn` and `time` give the same rows. */
 export interface RecoveryTarget {
@@ -40,6 +42,9 @@ export const recoveryTime = (ms: number): string => `${new Date(ms).toISOString(
 /** SQL: whether a rollout has begun a version of the schema here, and has not completed it. */
 export const HAS_ROLLOUT = 'exists (select from meridian.schema_version, meridian.schema where version > completed)'
 
+/**
+ * SQL for the reason why no target can be taken now, or NULL. A mixed transaction commits in two databases, by two-phase commit.
+ */
 const OBSTACLE = `select case
   when not ${MIGRATION_PAUSES} or exists (select from meridian.shard where state = 'open') then 'its pause has ended early'
   when exists (select from pg_prepared_xacts where database = current_database() and starts_with(gid, '${GID_PREFIX}'))
@@ -49,6 +54,7 @@ const OBSTACLE = `select case
 const barriersOf = ({ marks }: DatabaseState): Map<string, string | null> =>
   new Map(marks.map(({ id, barrier }) => [id, barrier]))
 
+/** What must not change during the pause: the ranges that the database owns, and its schema. */
 const layoutOf = ({ copies, schema, tables }: DatabaseState): unknown => ({
   owned: new Set(
     copies.flatMap((copy) => (copy.state === 'leading' ? `${copy.shard} ${copy.position.generation}` : [])),

@@ -5,6 +5,9 @@
 // at the owner. The home is the database that owns the global tables. A statement's `pins` are the conditions that confine it
 // to tenants, and its `reach` is `none` if it uses no tenant table. An owner is `unasked` until the statement's keys have been
 // looked up, `missing` if a key has no row here, and `frozen` if it is this database, but a move has closed its fence.
+//
+// `keepsToOwned` is set in a session that deals only with this database's own tenants. `unproven` describes code that the
+// analyzer cannot follow. `mayGo` tells whether the transaction can still leave its database. `facts.ts` defines all facts.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { actionForOwner, needsLatest, RUNS_UNPROVEN } from './demands.ts'

@@ -1,4 +1,10 @@
-// What a statement demands of the database that has its rows, beyond a replicated copy that is a moment behind their owner.
+// Tells the routing rules when an ordinary replicated copy, which lags a moment, is not good enough for a statement. `SELECT ...
+// FOR UPDATE` needs the owner, the one database that may write the tenant, because a lock on a copy keeps no writer out. `UPDATE
+// ... WHERE` needs the latest rows, or it could miss one.
+//
+// A statement's `reach` is `none` if it uses no tenant table, and `insert` if it only inserts. `ownerOnly` describes a read that
+// only the owner can answer, as of `xmin`. `unproven` describes code that the analyzer cannot follow. A transaction `isAway` if
+// it has left its tenant's database. The owner is `missing` if this database has no row with a key that the statement names.
 
 import type { Situation } from './facts.ts'
 

@@ -1,9 +1,11 @@
-// Everything that `route` may know besides the analysis of a statement. The proxy fills these facts in from a real session,
-// and a forecast from an imagined one. A fact that is costly to compute is a function, which changes nothing.
+// The input of `route` (`route.ts`), which decides where a statement runs, besides the analysis of the statement's text. The
+// proxy fills these facts in from a real session, and a forecast from an imagined one. A fact that is costly to compute is a
+// function, which changes nothing.
 //
-// Each tenant has one owner, the only database that may write it; triggers (the fence) enforce that. Other databases may have
-// a replicated copy, which lags. The home is the database that owns the global tables. A replay rolls a transaction back, and
-// sends its messages to another database.
+// Each tenant has one owner, the only database that may write it; triggers (the fence) enforce that. Other databases may have a
+// replicated copy, which lags. The home is the database that owns the global tables. A replay rolls a transaction back, and sends
+// its messages to another database. A session names a tenant, as by `SET LOCAL meridian.key = 42`, to run at its owner. The
+// proxy's checks keep statements from using a copy that is incomplete or too old.
 
 import type { Key } from '@meridian/topology'
 import type { StatementAnalysis } from '../statements/analysis.ts'
@@ -138,7 +140,7 @@ interface StatementFacts {
   readonly worksAfterEnd: boolean
   /** Set if the text only takes or releases advisory locks. */
   readonly lock: LockStatement | undefined
-  /** The statement has waited for the proxy's whole hold time. */
+  /** The statement has waited for the whole hold time, the longest that the proxy lets a statement wait before it fails. */
   readonly hasWaitedFully: boolean
   /** The statement has waited for the whole hold time, or briefly for a region that is known to be down. */
   isOverdue(): boolean

@@ -1,5 +1,9 @@
-// The five outcomes of routing a statement: run, go, wait, refuse or ask. Each has a reason. The owner of a tenant is the
-// database that may write it, others may have a replicated copy, and the home is the database that owns the global tables.
+// The result types of `route` (`route.ts`), by which the proxy decides what to do with a statement: run, go, wait, refuse or ask.
+// For example, an UPDATE of a tenant in another region gets `{ kind: 'go', to: 'owner', reason: 'writes-tenant' }`.
+//
+// The owner of a tenant is the database that may write it, others may have a replicated copy, and the home is the database that
+// owns the global tables. A transaction goes elsewhere by a replay: it is rolled back, and its statements are sent again. Probes
+// are queries with a statement's own conditions, which find its tenants. The checks keep statements off an outdated copy.
 
 import type { Key } from '@meridian/topology'
 import type { StatementAnalysis } from '../statements/analysis.ts'

@@ -5,6 +5,10 @@
 // 2. Look-ups, which find the tenants of rows that the statement names by their keys, as in `WHERE id = 7`.
 // 3. Probes, which are queries with the statement's own conditions, if it would otherwise be forwarded or refused.
 // 4. Obstacles, which are session state that cannot move, such as temporary tables, if the transaction is about to leave.
+//
+// Other databases may have a lagging copy of the rows. A transaction leaves by a replay: it is rolled back, and sent again
+// elsewhere. Forwarding is a replay at a database with a copy of all tenants. The checks are the proxy's rules against using an
+// incomplete or old copy, and can be switched off. `facts.ts` defines the values of `owner`.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
@@ -16,7 +20,10 @@ import type { Route } from './outcomes.ts'
 import { mayGo } from './pinning.ts'
 import { refusal } from './reasons.ts'
 
-/** Routes a statement, or one of its two parts, in a database that does not own every tenant. */
+/**
+ * Routes a statement in a database that does not own every tenant. One that writes a known tenant and reads all tenants is routed
+ * as two parts, the write and the read.
+ */
 export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   const { reach, writes, locks, regional, unproven } = analysis
   const needsSettings = reach !== 'none' || unproven !== undefined || mayNeedHome(analysis, facts)
@@ -179,7 +186,10 @@ function isPlainRead(analysis: StatementAnalysis): boolean {
   return (analysis.targetPins ?? regional ?? unproven ?? ownerOnly ?? homeOnly ?? opensCursor) === undefined
 }
 
-/** A read of another owner's rows from a copy that may be stale is repeated in a replay, where it prevents a lost update. */
+/**
+ * Decides whether a later replay may skip this read. It must repeat a read of another owner's rows, because the copy may have
+ * been stale, and repeating the read prevents a lost update.
+ */
 function leftOutUnlessStale(unknown: Situation, outcome: Route): Route {
   if (unknown.facts.transaction.isForwarded) return { ...outcome, mayLeaveOut: true }
   const found = findOwner(unknown)

@@ -2,6 +2,10 @@
 // regions could both get `pg_advisory_lock(1)`. So locks and notifications are allowed only in one database, the home, and
 // ids are generated only at the owner of their rows. Likewise, a change of the schema would reach one database only, and a
 // prepared transaction is found only where it was prepared. A session can opt out with `SET meridian.regional`.
+//
+// This file routes or refuses the statements that use such things, which it calls uses. The home is the database that writes the
+// global tables, and an owner is the one database that may write a tenant. A local table is not replicated. A route of the kind
+// `ask` makes the proxy fetch a fact, and call again.
 
 import { quoteName } from '../db/quoting.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
@@ -25,7 +29,7 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
   roles: 'makes a change of a role that the agents do not copy',
 }
 
-/** Undefined while a poll may yet show that the database owns all tenants. */
+/** Whether the database owns all tenants. Undefined while the proxy's next poll of it may yet show that it does. */
 const ownsAll = ({ database }: Facts): boolean | undefined =>
   database.ownsAll || (database.state === 'owner' || !database.hasPolled ? undefined : false)
 const isHome = ({ database }: Facts): boolean | undefined => database.isHome()
@@ -94,6 +98,7 @@ export function routeUses(analysis: StatementAnalysis, facts: Facts, ofRows: Rou
   }
   return routeCertainUses(
     analysis,
+    // DDL on a temporary relation that shadows a permanent name changes no schema.
     answers.isShadowed === true ? uses.filter((use) => use !== 'schema') : uses,
     facts,
     ofRows,

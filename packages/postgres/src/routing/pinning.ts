@@ -23,7 +23,7 @@ const canWriteAgain = ({ hasWrittenOnlyGlobal, hasFailed }: TransactionFacts): b
 const mayHaveWritten = ({ facts: { transaction } }: Situation): boolean =>
   transaction.mayHaveWritten && !transaction.hasWrittenOnlyGlobal
 
-/** Everything that can keep a transaction in its database. */
+/** The bonds: every reason that can keep a transaction in its database. `facts.ts` defines the fields that they test. */
 const BONDS = {
   'has-locked': ({ facts }) => facts.transaction.hasLocked,
   'has-written': ({ facts: { transaction } }) =>
@@ -31,19 +31,24 @@ const BONDS = {
   // A failed transaction is not replayed, so what follows its ROLLBACK in the same text would run here.
   'has-failed': ({ facts: { transaction, statement } }) =>
     transaction.hasFailed && (statement.worksAfterRewind || statement.worksAfterEnd),
+  // The proxy has brought the transaction here, and is still replaying it, or has done so for a write that only this owner
+  // accepts.
   'was-led-here': ({ facts: { transaction } }) =>
     transaction.isDiverted && (transaction.isReplaying || (transaction.wasRerouted && !canWriteAgain(transaction))),
   'too-many-hops': ({ facts }) => facts.transaction.hops >= HOPS_MAX,
+  // The session has state that cannot move, such as temporary tables.
   'session-state': ({ hasObstacles }) => hasObstacles === true,
   // A complete copy would repeat the write without the owner of its rows.
   'may-have-written-before-forwarding': (at) => at.completeCopy !== undefined && mayHaveWritten(at),
   'may-have-written': mayHaveWritten,
   'regional-use': (at) => regionalUseOf(at) !== undefined,
+  // `SET meridian.rows = 'owned'` limits the session to this database's own tenants.
   'owned-rows-only': ({ facts }) => facts.session.keepsToOwned,
   'needs-home': ({ analysis }) => needsHome(analysis),
   'writes-global-rows': ({ analysis }) => analysis.writes.has('global'),
   // The statement reads any tenant, but its values have chosen this database for the rows that it writes or locks.
   'has-targets': ({ analysis }) => analysis.targetPins !== undefined,
+  // `open` means that the statement may reach any tenant, and `unproven` that it runs code that the analyzer cannot follow.
   'has-targets-or-unknown-code': ({ analysis: { reach, targetPins, unproven } }) =>
     reach === 'open' && (targetPins ?? unproven) !== undefined,
 } satisfies Record<string, (at: Situation) => boolean>

@@ -1,6 +1,10 @@
 // The stable names of the reasons for which the proxy refuses a statement, or sends it to another database. An error shows
 // its name in the detail, and `docs/reference/refusals.md` is generated from these tables. A released name never changes.
 // The refusals that a database raises itself are in `stored/refusals.ts`.
+//
+// A tenant's owner is the one database that may write it, and other regions may have a lagging copy. The home is the database
+// that writes global rows. A restricted tenant must stay out of some regions. To replay a transaction is to roll it back and run
+// it again elsewhere, and to forward it is to replay it where all tenants have a copy.
 
 import { PLACEHOLDER } from '../db/refusal-text.ts'
 import type { RefusalText, Values } from '../db/refusal-text.ts'

@@ -4,6 +4,9 @@
 // Each tenant has one owner database. Other databases may have a replicated copy, which can give wrong results: `DELETE` there
 // misses a row that has not arrived yet, and `SELECT ... FOR UPDATE` keeps no writer out. The home is the database that owns
 // the global tables. A statement's `reach` is `none` if it uses no tenant table, and `open` if it may reach any tenant.
+//
+// A session can name a tenant, as by `SET LOCAL meridian.key = 42`, and then runs at its owner. The catalog is the proxy's cached
+// description of the schema. `facts.ts` defines the facts, and `outcomes.ts` the results.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { partsOf } from '../statements/parts.ts'
@@ -35,6 +38,7 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   if (database.ownsAll) return run('owns-all-tenants')
   if (usesOnlyNamedTenant(analysis, facts)) return run('named-tenant')
 
+  // A policy such as `tenant_id = current_setting('app.tenant')` confines the statement, once the setting's value is known.
   const maySettingsConfine = analysis.bySettings !== undefined && database.hasChecks && !transaction.hasFailed
   const narrowed = maySettingsConfine ? answers.underSettings() : analysis
   if (!canTrustCatalog(analysis, narrowed, facts))
@@ -42,6 +46,7 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   if (narrowed === undefined) return { kind: 'ask', reason: 'setting-values' }
 
   const outcome = routeParts(analysis, narrowed, facts)
+  // A cursor or portal evaluates that setting when its rows are fetched, so the proxy must check it again then.
   const isReadLater = narrowed !== analysis && areChecksOn(facts) && statement.isReadLater
   return isReadLater && !runsForAnyTenant(analysis, facts) ? { ...outcome, reliesOnSettings: narrowed } : outcome
 }

@@ -1,6 +1,9 @@
 // Routes a statement that needs rows of other owners, in a database whose replicated copy cannot serve it. For example, after a
 // tenant is restricted to eu-west, us-east lacks its rows, and cannot answer `SELECT count(*) FROM accounts`. If another owner
 // keeps a copy of every tenant, the transaction is forwarded there. A copy that only lags is awaited. The rest is refused.
+//
+// A tenant's owner is the one database that may write it. A copy is `current`, `late` if it lags, or `absent` if it lacks
+// tenants. A statement is overdue once it has waited as long as the proxy allows.
 
 import { needsLatest } from './demands.ts'
 import { asksOwnership } from './facts.ts'
@@ -18,7 +21,10 @@ export function causeOf({ analysis, owner }: Situation): string {
   return 'names a tenant of another region, in a transaction that cannot go there'
 }
 
-/** A statement whose tenant is known is confined already. Its transaction keeps it from the owner. */
+/**
+ * Returns the hint for a refusal. If the statement's owner is known, a narrower WHERE would not help: the earlier statements of
+ * its transaction keep it from going there.
+ */
 const remedyOf = ({ owner }: Situation): string => (owner === 'elsewhere' ? 'Use two transactions' : NAME_TENANT)
 
 /** @param copy the state of this database's copy. If it is `current`, the transaction's snapshot is older than that */

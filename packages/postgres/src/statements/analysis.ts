@@ -274,6 +274,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   // An earlier statement of the same text may create a relation that is missing now.
   const conditions = [...found.unknownTables].map(/;\s*\S/.test(shape) ? isTemporaryTableSql : isTemporaryOrMissingSql)
   const confinement = found.confinement(doubt)
+  // The statement is loose if it names no tenants, or names some only by the keys of rows, as in `WHERE id = 7`.
   const isLoose = confinement.reach === 'open' || confinement.pins.some(({ key }) => key)
   // The proxy asks for the settings before the statement runs, so a statement that changes them cannot rely on them.
   const maySettingsConfine =
@@ -281,7 +282,8 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   const facts = factsOf(effects)
   const { unproven, needsLatest = false } = facts
   const { lockedUnknownTable: locked } = found
-  // A proxy puts these settings before a text that it replays in another database. They change no result.
+  // A proxy puts SET LOCAL commands before a text that it runs again in another database. They do not count as statements. Each
+  // ends with a semicolon, so the split gives their number plus one.
   const isSingle = statements.length === replayPrefixOf(shape).split(';').length
   // Any other command of the text or of its functions could drop the temporary relation, or change the search path.
   const onlyChange = statements.length === 1 && effects.schemaChanges === 1 ? statements[0]?.stmt : undefined

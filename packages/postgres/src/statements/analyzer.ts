@@ -98,8 +98,9 @@ export class Analyzer {
     }
     if (folded === undefined) return { analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
-    // A plan refers to the literals of the folded shape, and one row of that may stand for many.
-    // Likewise, one statement of it may stand for several, of which only the first finds a temporary table.
+    // A probe plan (queries that find the statement's tenants) refers to the literals of the folded shape, where one row may
+    // stand for many. Likewise, one statement may stand for several, of which only the first finds a temporary table. So both are
+    // dropped.
     return unfold({ ...analysis, probePlan: undefined, shadowedSql: undefined }, folded, sql, hasStandardStrings)
   }
 

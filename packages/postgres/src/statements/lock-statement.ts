@@ -1,5 +1,6 @@
 // Recognizes the statements that do nothing but take or release advisory locks, such as
 // `SELECT pg_try_advisory_xact_lock(hashtext($1)) AS got`. They use no rows, so another connection can run them.
+// The proxy runs them all in one region's database, so that sessions in different regions exclude each other.
 
 import { sqlTokens } from './tokens.ts'
 

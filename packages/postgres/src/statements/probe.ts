@@ -6,6 +6,10 @@
 // This is a semi-join reduction. A probe reads one table, under conditions that each row must meet to affect the statement,
 // and its result narrows the tables that are joined to it. Global tables are read only where the statement will run, so
 // neither the lag of their other copies nor the transaction's own writes can hide a row. A use is one mention of a table.
+//
+// A tenant's owner is the one database that may write it. "Here" is the database that is to run the statement. Pins are the
+// statement's values that name tenants, and a look-up is a query for the tenant of a row with a given key. `Values` is a list of
+// a column's possible values, or undefined if they are not known.
 
 import type { KeyRange } from '@meridian/topology'
 import { homeTenant, rangesCondition } from '../db/keys.ts'

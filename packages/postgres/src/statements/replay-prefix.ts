@@ -1,3 +1,7 @@
+// When a transaction turns out to need another region's database, the proxy replays it: it rolls the transaction back, and sends
+// its statements there. It may put commands such as `set local meridian.relocated = '...'; ` before the client's text, which
+// Meridian's triggers read. Code that analyzes or reports the text uses this file to tell them from the client's own statements.
+
 const PREFIX = /^(?:set local meridian\.(?:relocated|visitor|replayed) = '\w*'; )+/
 
 /**

@@ -1,4 +1,6 @@
-// What the text of a statement tells for certain about its result, whatever rows the tables have.
+// Two tests on a statement's parse tree, by which the proxy knows something about the result in advance. `insertsGlobalRow` finds
+// statements such as `INSERT INTO users VALUES (...)`, which only the home, the database that writes global tables, can accept.
+// `isRepeatable` finds statements that give the same result in any database with the same rows, unlike `SELECT now()`.
 
 import type { Node, RawStmt, SelectStmt } from 'libpg-query'
 import { SYSTEM_COLUMNS } from './allow-list.ts'
@@ -20,10 +22,13 @@ export function insertsGlobalRow([first, second]: readonly RawStmt[], effects: E
     conflict !== undefined && (conflict.action !== 'ONCONFLICT_UPDATE' || conflict.whereClause !== undefined)
   const { writes, locks, regional, unproven } = effects
   const writesOnlyGlobal = writes.has('global') && writes.size === 1 && locks.size === 0
+  // `regional` is set by a use of NOTIFY, a local table and the like, and `unproven` by code that the analyzer cannot follow.
   return hasRows && !maySkip && writesOnlyGlobal && (regional ?? unproven) === undefined
 }
 
-/** Whether nothing but tenant and global rows decides the result of a text. The clock, a sequence or the order of a scan does not. */
+/**
+ * Whether only the rows of tenant and global tables decide a text's result, and not the clock, a sequence or the order of a scan.
+ */
 export function isRepeatable(statements: readonly RawStmt[], catalog: Catalog): boolean {
   const open: object[] = [...statements]
   for (let node = open.pop(); node !== undefined; node = open.pop()) {

@@ -40,7 +40,7 @@ const UNTYPED = new Set([0, 705])
 const NUMERIC = 1700
 /** Reading more values than this would hold up other sessions, so such a statement counts as open. */
 const LIMITS = { arrayBytes: 512 * 1024, bytes: 4 * 1024 * 1024, values: 10_000 }
-/** The most bytes of values in one comparison that a probe repeats. */
+/** The most bytes of values in one comparison that is copied into a probe, a query that finds a statement's tenants. */
 const COMPARED_BYTES_MAX = 64 * 1024
 /** The OIDs of `timestamptz` and `interval`. */
 const TIME_OIDS: readonly number[] = [1184, 1186]

@@ -94,7 +94,6 @@ export class Reconciler {
     this.#options = options
     this.#schedule = new Schedule(options.random)
     this.#sleep = new InterruptibleSleep(clock)
-    // `apart` creates a separate pool for the same database.
     this.#forPauses = options.connections.separatePool()
     this.#upkeep = new StreamUpkeep(options)
     const isAwaited = (): boolean => this.#isHurried
@@ -143,7 +142,7 @@ export class Reconciler {
     for (const peer of this.peers.values()) peer[needsPeers ? 'forget' : 'wake']()
   }
 
-  /** Warms a connection up for a transfer that is about to pause writes, to shorten that pause. */
+  /** Warms a connection up for a transfer (the planned move of a range) that is about to pause writes, to shorten that pause. */
   warmUpForPause(operation: string): void {
     if (operation === this.#warmedFor) return
     this.#warmedFor = operation
@@ -153,7 +152,10 @@ export class Reconciler {
       .catch((err: unknown) => log.debug({ err }, 'no warm connection'))
   }
 
-  /** Deletes unassigned rows of these keys without the usual delay. All other conditions for a deletion still hold. */
+  /**
+   * Marks keys (tenants) as forbidden in this region, as by a residency rule. Their rows are then deleted without the usual
+   * delay, once they are no longer assigned here. All other conditions for a deletion still hold.
+   */
   forbid(keys: readonly KeyRange[]): void {
     this.#forbidden = [...this.#forbidden, { keys, untilMs: this.#options.clock.nowMs() + FORBIDDEN_KEPT_MS }]
     this.wake()

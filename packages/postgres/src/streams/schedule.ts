@@ -4,12 +4,13 @@ import type { KeyRange } from '@meridian/topology'
 import { overlapping, union } from '../db/key-sets.ts'
 import type { Step } from './plan/step.ts'
 
-// The agent's control loop plans its replication steps anew in every round. Each step works `on` a range of tenant
-// keys, or on a named object such as a subscription. This file picks the steps that start now, and groups them into
-// batches.
+// The agent, the process that manages a database, plans its replication steps anew in every round of its control loop. Each step
+// works `on` a range of tenant keys, or on a named object such as a subscription. This file picks the steps that start now, and
+// groups them into batches. For example, 100 ranges to copy from one peer become one batch, and a step that deletes one of them
+// waits until that has ended. `plan/step.ts` explains each kind of step.
 
 const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
-/** Steps that may take minutes. They have their own concurrency limit, so that they cannot delay a freeze of other keys. */
+/** Steps that may take minutes. They have their own concurrency limit, so that they cannot prolong a move's pause of writes. */
 const LONG: ReadonlySet<Step['kind']> = new Set([
   'claim-keys',
   'copy-rows',
@@ -89,7 +90,7 @@ const laggingStep = (earlier: Step, step: Step): Step =>
     ? earlier
     : step
 
-/** The keys, names and kinds that running steps occupy. */
+/** The keys, names and kinds that running steps occupy. This has nothing to do with the claims of unique values. */
 class Claims {
   readonly #names = new Set<string>()
   readonly #kinds = new Set<Step['kind']>()
@@ -146,9 +147,9 @@ export class Schedule {
     this.#pending = new Map()
     for (const [id, each] of before)
       if (each.failures > 0 && nowMs - each.plannedMs < FAILURE_KEPT_MS) this.#pending.set(id, each)
-    let claims: Claims | undefined
+    let occupied: Claims | undefined
     const taken: Batch[] = []
-    const filling = new Map<string, [Step, ...Step[]]>()
+    const openBatches = new Map<string, [Step, ...Step[]]>()
     for (const step of planned) {
       const id = idOf(step)
       const known = before.get(id)
@@ -162,19 +163,19 @@ export class Schedule {
       // `soonerMs` is a shorter delay that replaces `afterMs`. It does not shorten the backoff after a failure.
       const savedMs = step.soonerMs === undefined || pending.failures > 0 ? 0 : (step.afterMs ?? 0) - step.soonerMs
       if (pending.dueMs - savedMs > nowMs) continue
-      claims ??= new Claims(busy.flat())
-      if (claims.blocks(step)) continue
+      occupied ??= new Claims(busy.flat())
+      if (occupied.blocks(step)) continue
       const size = sizeMax(step, pending.failures)
       const group = `${groupOf(step)} ${size}`
-      const batch = filling.get(group)
+      const batch = openBatches.get(group)
       if (batch !== undefined && batch.length < size) batch.push(pending.step)
       else if (this.#hasRoom(step, [...busy, ...taken])) {
         const begun: [Step] = [pending.step]
-        filling.set(group, begun)
+        openBatches.set(group, begun)
         this.#running.add(begun)
         taken.push(begun)
       } else continue
-      claims.add(step)
+      occupied.add(step)
     }
     return taken
   }

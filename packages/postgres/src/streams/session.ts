@@ -47,7 +47,10 @@ export class Session {
    * connections.
    */
   readonly forSteps: Connections
-  /** Reads the state. `isRoutine` says that the fence has probably not changed, which only affects the cost. */
+  /**
+   * Reads the database's replication state. `isRoutine` says that the fence (the list of ranges that it may write) has probably
+   * not changed, which only affects the cost.
+   */
   readonly observe: (isRoutine?: boolean) => Promise<DatabaseState>
   /** The state that `observe` has read last. */
   state: DatabaseState
@@ -170,8 +173,9 @@ export class Session {
   }
 
   /**
-   * Calls `listener` whenever a transaction has begun to wait for the home to prepare its global rows. It gets the id of the
-   * request, or any text that a session has sent on the channel.
+   * Calls `listener` whenever a transaction that writes both a tenant and global rows has begun to wait for the home, the
+   * database that must prepare its global rows. The listener gets the id of the request, or any text that a session has sent on
+   * the channel.
    */
   onMixedRequest(listener: (id: string) => void): void {
     this.#control.on('notification', ({ channel, payload = '' }) => channel === MIXED_CHANNEL && listener(payload))

@@ -4,9 +4,11 @@ import type { SchemaContext, Version } from '../apply/target/context.ts'
 import { digestOfTables, tableDigests } from '../apply/target/drift.ts'
 import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from './record.ts'
 
-// Keeps a schema rollout in step with `meridian schema run`, whose migration login runs a migration tool's transactions
-// directly in all databases. The agent that manages a database calls these functions before it checks or records a schema
-// version.
+// Keeps the two ways of changing a schema from interfering. `meridian schema run` gives a migration tool an endpoint, the
+// migration login, which runs the tool's transactions directly in all databases. A rollout has each database's agent (its
+// managing process) check and record a numbered schema version. A run ends with such a rollout, of a version without steps.
+//
+// The agent calls these functions before it checks or records a version.
 
 const POLL_EVERY_MS = 100
 

@@ -63,8 +63,10 @@ export const settingsSql = (settings: TransactionJournal['settings']): string =>
     .join(';')
 
 /**
- * The last SQL before COMMIT. It raises the database's count of schema freezes, and sets the migration's record to committed.
- * It also sends a mark (a replicated heartbeat row), at which each subscriber stops until it has committed the migration too.
+ * The last SQL before COMMIT. It raises `freezes`, the database's count of schema changes made while writes were paused, and sets
+ * the migration's record in `meridian.migration` to committed. It also sends a mark (a replicated heartbeat row), at which each
+ * subscriber stops until it has committed the migration too. The row with `term = ''` is this database's own mark, and its
+ * `barrier` identifies the point at which its writes stopped.
  */
 export const finishSql = (id: string, hasWritten: boolean): string => `${hasWritten ? NOTE_CHANGE : ''};
   update meridian.schema set freezes = freezes + 1;

@@ -14,6 +14,7 @@ import type { Before } from './enter.ts'
 // So each database borrows the next value of the lead, the database that answers the migration tool, and returns to its own
 // offset before the commit. Borrowing uses RESTART, because a rollback undoes that, with every later `nextval` and `setval`.
 
+/** SQL that restarts each sequence at the given next value. */
 export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
   sequences.map(([name, next]) => `alter sequence ${name} restart with ${BigInt(next)}`).join(';')
 
@@ -36,7 +37,10 @@ const readAltered = (db: Database): Promise<Altered[]> =>
      from ${OWN_SEQUENCES} where seqrelid in (select relation from pg_locks where pid = pg_backend_pid() and mode = 'ShareRowExclusiveLock')`,
   )
 
-/** Does the work of {@link returnSequences} in one round trip, if the database that was settled first has altered no sequence. */
+/**
+ * A shortcut for {@link returnSequences} in one round trip, which only gives new sequences their offset. It is used if the
+ * transaction has altered no sequence in the database that was handled first, and throws if it has altered one here.
+ */
 export async function interleaveOnly(db: Database, before: Before, offset: number): Promise<void> {
   const [[altered]] = await Promise.all([
     readAltered(db),
@@ -58,6 +62,8 @@ export async function returnSequences(db: Database, before: Before, offset: numb
     const old = before.sequences[oid]
     if (old === undefined) return []
     const [own, step, next] = [BigInt(old[0]), BigInt(old[1]), BigInt(now.next)]
+    // Find the first value at or beyond both the old and the present next value that has this database's remainder. If the
+    // sequence was not interleaved, or has a new increment, any value will do.
     const stride = step % SEQUENCE_STEP === 0n && now.step === old[1] ? step : directionOf(step)
     const ownValueFrom = (floor: bigint): bigint => floor + modulo(own - floor, stride)
     const ahead = ownValueFrom(furthest(step, [own, next]))

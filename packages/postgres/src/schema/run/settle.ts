@@ -128,6 +128,8 @@ export async function settle(
       return { ...table, ...(via !== undefined && { via }) }
     }),
   )
+  // With the first global rows, Meridian's own global tables begin to replicate: the tombstones, and the claims, which are rows
+  // that reserve a unique value in all regions.
   const gainsTombstones =
     !installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables }))
   if (gainsTombstones) await run(listSql({ ...TOMBSTONES, kind: 'global' }))
@@ -224,6 +226,7 @@ const FORGET_CHILDREN = `delete from meridian.child_table c
     and not exists (select from ${recordedColumn('via')} v join pg_constraint on conrelid = c.relation and v.attnum = any(conkey)
       join meridian.listed_table parent on parent.relation = confrelid and parent.tenant_column <> '')`
 
+/** SQL that records a table's kind. `filled_table` says that every database has the rows, so no initial copy is needed. */
 function listSql({ kind, column, ...table }: Omit<Decision, 'why'>): string {
   const relation = `${quoteText(quoteTable(table))}::regclass`
   if (kind === 'local') return `insert into meridian.local_table values (${relation})`

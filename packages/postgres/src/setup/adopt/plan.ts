@@ -52,7 +52,7 @@ export interface AdoptionPlan {
   readonly findings: readonly Finding[]
   /** What the application can no longer do after `adopt`, even while one database owns all tenants. */
   readonly limits: readonly string[]
-  /** Which unique indexes get claims, and which do not. */
+  /** Which unique indexes get claims (global rows that keep a value unique across regions), and which do not. */
   readonly claims?: ClaimPlan | undefined
 }
 
@@ -85,7 +85,8 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     const own = checked[filled.indexOf(member)]
     const rights = own && (await rightsOfAgent(adoption, member, own.findings, connections))
     const { serviceRole, hasServiceRights, obstacles: ofMemberships } = await tryMemberships(adoption, member, source)
-    // These findings name the rights that only the service gives.
+    // A managed service gives some rights only through its administrator role (`serviceRole`). The findings about them have no
+    // SQL fix, and are dropped if membership in that role will provide the rights.
     const isSettled = ({ subject, fix }: Finding): boolean =>
       hasServiceRights === true && subject === `role ${member.agent.user}` && fix.length === 0
     const findings = own

@@ -55,7 +55,10 @@ export interface Checked {
   readonly keyType: KeyType | undefined
   /** The findings, in the order in which their fixes must run. */
   readonly findings: readonly Finding[]
-  /** The unique indexes of tenant tables that get no claims by default, or whatever the settings are. */
+  /**
+   * The unique indexes of tenant tables that get no claims, either by default or under any settings. A claim is a global row that
+   * keeps a value unique across regions.
+   */
   readonly skippedIndexes?: readonly SkippedIndex[]
   readonly claims?: ClaimPlan
 }

@@ -28,7 +28,11 @@ import { readUniqueRules } from './unique-rules.ts'
 
 // The part of `meridian postgres check` about the unique indexes of tenant tables. Each region writes its own tenants, and
 // replicates them to other regions, their standbys. So with `UNIQUE (email)`, two regions can each accept the same address, and
-// then cannot apply each other's row. The indexes are judged by the queries that also choose which of them are claimed.
+// then cannot apply each other's row.
+//
+// A claim prevents that: it is a global row that reserves a value for one tenant. One database, the home, writes all global rows.
+// An index is claimed if its values get claims, skipped if Meridian makes none for its kind of index, and exempt if the user has
+// opted out in the tables file. The indexes are judged by the same queries that choose which of them are claimed.
 
 /** What claims will do once the tables file is installed. */
 export interface ClaimPlan {

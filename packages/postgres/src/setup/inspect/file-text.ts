@@ -29,6 +29,7 @@ export function tablesFileText({ keyspace, tenant, column, tables, randomKeys }:
     ])
     return lines.length === 0 ? [] : ['', comment(meaning), `${key}:`, ...lines]
   })
+  // A claim is a global row that keeps a value unique across regions. Random keys do not collide, so they can do without.
   const exempt = randomKeys.map((index) => `    - ${entryOf(index, column)} ${comment(index.reason)}`)
   const why = comment(
     'These keys look random, so they get no claims. Delete a line if clients or imports choose its values.',

@@ -22,7 +22,10 @@ export interface Inspection {
   readonly tenant: string
   readonly column: string
   readonly tables: readonly TableKind[]
-  /** The primary keys that the file exempts from claims. */
+  /**
+   * The primary keys with random values. The file exempts them from claims, the global rows that keep a value unique across
+   * regions.
+   */
   readonly randomKeys: readonly RandomKey[]
 }
 
@@ -54,6 +57,7 @@ export async function inspect(db: Database, name: string, keyspace?: string): Pr
   )
   return {
     keyspace: keyspace ?? keyspaceOf((await value<string>(db, 'select current_database()')) ?? ''),
+    // The registry is the table with one row for each tenant, such as `organizations`.
     tenant: tenant.registry === undefined ? tenant.column : formatTable(tenant.registry.table),
     column: tenant.column,
     tables,

@@ -6,9 +6,11 @@ import { isOwnKey, uniqueIndexesSql } from '../../stored/claims/unique-index-sql
 import { isSame, LISTED_IN_PARAMETERS } from '../catalog.ts'
 import type { Relation } from '../catalog.ts'
 
-// Finds the primary keys of text whose values are random, such as the `varchar(36)` in which an ORM stores a UUID. Two regions
-// do not generate the same value, so `meridian postgres inspect` proposes to exempt these indexes from claims. Otherwise each
-// insert away from the home would wait for the home.
+// Finds the text primary keys whose values are random, such as the `varchar(36)` in which an ORM stores a UUID.
+//
+// Meridian normally keeps a value unique across regions by a claim, a row that reserves it in one database, the home. Each insert
+// in another region then waits for the home. Two regions do not generate the same random value, so `meridian postgres inspect`
+// proposes to exempt these indexes from claims.
 
 /** An index that needs no claims. */
 export interface RandomKey extends QualifiedName {

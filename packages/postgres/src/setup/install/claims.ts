@@ -12,7 +12,11 @@ import { withShortLockWait } from '../../stored/table-locks.ts'
 import { isSame } from '../catalog.ts'
 import { fenceSteps } from './install.ts'
 
-// Switches claims on in a running database. A claim is a global row that reserves a unique value for one tenant in all regions.
+// Switches claims on or off in a running database, and keeps their triggers in line with the schema.
+//
+// With `UNIQUE (email)` on a tenant table, two regions could each accept the same address. A claim prevents that: it is a global
+// row (one that every region replicates) that reserves the value for one tenant. Triggers on the tables with such claimed indexes
+// write the claims. The agent is the process that manages the database.
 
 /** Stores the settings. The database's agent then creates the triggers, and claims the existing values. */
 export function switchClaims(db: Database, settings: ClaimSettings): Promise<void> {
@@ -26,7 +30,9 @@ export function switchClaims(db: Database, settings: ClaimSettings): Promise<voi
 /** Starts replicating the table of claims, once they are switched on and the keyspace has global rows. */
 export async function streamClaims(db: Database): Promise<void> {
   const { keyType, hasTombstones, hasClaims } = await readInstallation(db)
+  // `hasClaims`: the table is replicated already. Tombstones, which record deletes, exist if the keyspace has global rows.
   if (hasClaims || !hasTombstones || (await readClaimSettings(db))?.wasOn !== true) return
+  // Like any global table, it gets the fence (triggers that refuse writes in the wrong region), and is listed for replication.
   for (const { sql } of await fenceSteps(db, keyType, { ...CLAIMS, column: NO_TENANT })) await db.query(sql)
   await db.query('insert into meridian.listed_table values ($1, $2)', [quoteTable(CLAIMS), NO_TENANT])
 }

@@ -43,15 +43,18 @@ import { UPDATE_OF_STEP, useUpdateOfSql } from './update-of.ts'
 export interface InstallOptions extends StepOptions {
   readonly keyType: KeyType
   /**
-   * Admit writes to every tenant until a shard (a range of tenants with an owner) claims it. Only the first installation
-   * decides this.
+   * Admit writes to every tenant until a shard (a range of tenants with an owner) covers it. Until then, the tenant is called
+   * unclaimed. Only the first installation decides this.
    */
   readonly adopt?: boolean
-  /** Whether unique values are claimed. Only the first installation uses this. By default, the agent asks the other databases. */
+  /**
+   * Whether unique values get claims, the global rows that keep them unique across regions. Only the first installation uses
+   * this. By default, the agent asks the other databases.
+   */
   readonly claims?: ClaimSettings | undefined
 }
 
-/** Guards the tables of a live schema, each in a transaction of its own. */
+/** Adds the missing protective triggers to Meridian's own tables while they are in use, in one transaction for each table. */
 const TABLE_GUARDS_STEP: Step = {
   title: 'guard the tables of the schema meridian',
   sql: TABLE_GUARDS_SQL,
@@ -132,8 +135,9 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
   ]
   const texts = (all: readonly string[]): string => `unnest(array[${all.map(quoteText).join(', ')}]::text[])`
-  // An upgrade changes triggers. Otherwise the next check of the tables could put the copies in doubt for that, and the agents
-  // of the previous release can no longer connect to compare them.
+  // An upgrade changes triggers, so forget the recorded state of the tables. Otherwise the agent could take that for a change by
+  // hand, and distrust the replicated rows until they are compared. But the agents of the previous release can no longer connect
+  // to compare them.
   const forgetTableStates = before?.isOutdated ? 'delete from meridian.seen;\n' : ''
   // The choices commit together with the list of tables, so the agent never claims an exempt index of a new table.
   const storeChoices = claims && file.claims ? `${storeClaimSettingsSql(claims)}\n` : ''

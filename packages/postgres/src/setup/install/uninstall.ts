@@ -83,6 +83,7 @@ export async function uninstallObjections(db: Database, leaving: readonly Databa
 
 async function ownedRanges(db: Database): Promise<KeyRange[]> {
   const open = (await fencedShards(db)).filter(({ state }) => state === 'open').map(({ range }) => range)
+  // Unclaimed ranges have never been assigned an owner, and the application's original database takes their writes.
   return [...open, ...(await unclaimedRanges(db))]
 }
 
@@ -142,6 +143,7 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
  * tables, makes the step fail instead of vanishing.
  */
 async function dropSchema(db: Database): Promise<Step> {
+  // The names of Meridian's objects are read from the SQL that creates them. They are the same for every key type.
   const ours = new Set(
     [
       ...(fenceSql('bigint') + PARAMETERS_SQL + CHILD_SQL + agentSql('bigint')).matchAll(

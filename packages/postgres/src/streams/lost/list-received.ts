@@ -20,16 +20,17 @@ import { committedAgain } from './lost-mixed.ts'
 import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
 
-// Lists the transactions that a standby has received, and that their owner has lost in the promotion of a physical
-// standby.
+// Lists the transactions that another region's database has lost in a local failover, but had already replicated to this one. The
+// list goes into the quarantine (the table `meridian.lost`), where the operator can review it.
 //
-// Example: eu-west has applied the commits of us-east up to LSN 850, and the promoted server has them up to 700. The WAL
-// of us-east that had the rest is gone. But an apply worker writes the source's LSN into each of its commits, so eu-west
-// decodes its own WAL, and stores those after 700 in the quarantine. A comparison of rows could not do that: it cannot
-// tell a lost write from one that the promoted server has made since.
+// Example: eu-west has applied the commits of us-east up to LSN 850. Then us-east promotes a physical standby that has them up to
+// 700, and the WAL with the rest is gone. But an apply worker writes the source's LSN into each of its commits, so eu-west
+// decodes its own WAL, and stores those after 700. A comparison of rows could not do that: it cannot tell a lost write from one
+// that the promoted server has made since.
 //
-// The retention slot keeps this WAL. A mark is a numbered heartbeat row in a stream (a subscription), and a copy is this
-// database's record of its rows of a key range.
+// The retention slot, which has no subscriber, keeps this WAL. A mark is a numbered heartbeat row in a stream (a subscription). A
+// copy is this database's record of its rows of a key range, and is sealed when it stops changing. A mixed transaction writes a
+// tenant in one database and global rows in another, by two-phase commit.
 
 /** A mark as this database has applied it. */
 export interface AppliedMark extends Pick<Mark, 'n' | 'wallMs' | 'handover'> {
@@ -94,6 +95,7 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
     if (start === undefined) return undefined
     const { source } = stream
     const requests = [...mixed.values()].map(({ request }) => request)
+    // The promoted server may still have had a mixed transaction prepared, and have committed it again.
     const notLost = await committedAgain(context, source, requests)
     await copySlot(db, slots[1], { slot: slots[0], lsn: start.localLsn })
     const storeAll = async (): Promise<number> => {
@@ -157,6 +159,7 @@ async function findLoss({ db, self }: StepContext, slot: string, origin: string,
     else if ('after' in message && sourceLsn !== undefined) {
       const { name: table, columns = [] } = relations.get(message.oid) ?? {}
       const row = Object.fromEntries(columns.map(({ name }, at) => [name, message.after?.[at]]))
+      // The mark with the empty `term` is this database's own.
       if (table === 'mark' && row.term !== '') {
         const handover = JSON.parse(row.handover ?? 'null') as Mark['handover']
         const mark = { n: Number(row.n), wallMs: Number(row.wall_ms), handover, sourceLsn, localLsn }

@@ -17,6 +17,10 @@ import type { ActionOf, Facts, Planned } from './step.ts'
 // An ownership is the time for which one database takes the writes of a key range. The new owner's ownership is the
 // successor, and its `history` has the position up to which it had applied each earlier owner's WAL. A position with a
 // `barrier` was taken after all writes had stopped, as in a planned move, so nothing was lost after it.
+//
+// This file only plans that step, in the former owner's agent. A copy is a database's record of its rows of a range, and `void`
+// if it is given up. A range's generation rises with each new owner. In a position, `term` identifies the ownership, `boot` the
+// run of the server, and `n` the last heartbeat. It is `doubted` if the rows may differ from the owner's.
 
 /** Where in the WAL the list of lost transactions begins, and why it is incomplete, if it is. */
 type Loss = Pick<ActionOf<'list-lost'>, 'from' | 'unchanged' | 'gap'>

@@ -24,6 +24,8 @@ import type { Facts, Promotion } from './step.ts'
 //
 // A boot is one run of a server, and a promotion ends one. A copy is a database's record of its rows of a key range. A
 // stream is a subscription with its slot, and a mark is a numbered heartbeat row in it.
+// A steady stream is the permanent one between two databases. An ownership is the time for which one database takes the writes of
+// a range; `term` is its id, and its copy is `leading`, while a standby's is `following`.
 
 const lastEndedBoot = ({ boots }: Overview, untilMs: number): Boot | undefined =>
   boots

@@ -27,6 +27,7 @@ function describe({ pid, gid, database, ageMs }: Writer): { readonly what: strin
 }
 
 const advice = ({ gid }: Writer, remedy: string): string =>
+  // Meridian prepares such a transaction itself, for a commit that spans two databases. The other database decides its outcome.
   gid?.startsWith(GID_PREFIX) === true
     ? `It waits for the database that its name shows. Only if that is lost for good, give it up with ${remedy}`
     : `Commit it, or give it up in that database with ${remedy}`

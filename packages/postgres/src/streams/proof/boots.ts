@@ -13,6 +13,10 @@ import type { Standing } from '../../stored/state.ts'
 // with a standing: `started` after what looks like a plain restart, or `restored` if the replication slots are gone.
 // The planner then asks the other databases, and sets `behind` if one has later writes, or `resumed`, which alone
 // permits writes.
+//
+// The agent is the process that manages the database, and the planner is its part that decides on replication. A mark is a
+// heartbeat row in `meridian.mark`; the one with `term = ''` is this database's own. To rejoin is the operator's decision to put
+// a restored database back into service.
 
 /** Evidence of what has happened since the last recorded boot. The query returns no row if that boot still runs. */
 interface Signs {

@@ -7,14 +7,15 @@ import type { StepContext } from './context.ts'
 import { appliedLsn } from './detach.ts'
 import { storeStream, unsubscribe } from './streams.ts'
 
-// Lets a promoted server go on with a stream (a subscription and its slot) of the former primary, without a new copy of
-// its rows. Until the home has current copies again, no other region can write global rows.
+// Lets a subscriber go on replicating after its physical standby was promoted, without copying all rows again. That saves time
+// that matters: if it is the home, the database that writes global rows, no other region can write those until it has caught up.
 //
-// Example: the former primary of eu-west has confirmed LSN 900 of us-east, and the promoted server has applied up to 700.
-// The slot would skip 700 to 900, so `meridian.own_stream` has kept the apply worker from applying anything. But the retention
-// slot of us-east lags behind, at 400. A copy of it takes the place of the stream's slot, and PostgreSQL continues at the
-// subscriber's own position.
+// Example: the former primary of eu-west has confirmed LSN 900 of us-east, and the promoted server has applied up to 700. The
+// slot of its stream (subscription) would skip 700 to 900, so the SQL function `meridian.own_stream` has kept the apply worker
+// from applying anything. But us-east also has a retention slot, which has no subscriber and lags on purpose, here at 400. A copy
+// of it replaces the stream's slot, and PostgreSQL continues at the subscriber's own position.
 
+/** An SQL condition on `pg_replication_slots`: the slot can still send all changes after the LSN `$1`. */
 const REACHES = `confirmed_flush_lsn <= '0/0'::pg_lsn + $1::numeric and wal_status <> 'lost'`
 
 /** Gives the stream a slot that has all changes that this database lacks. Drops the stream if the source has none. */

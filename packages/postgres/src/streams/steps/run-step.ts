@@ -32,6 +32,8 @@ import { tryCopy } from './trial-copy.ts'
 // check that refuses other writes. A copy is the local rows of a range, a stream is a subscription with its slot, and a
 // filter is a publication's row filter. The retention slot has no reader, and keeps WAL for listing the transactions that a
 // failover loses.
+// A `steady` stream is permanent, a `temporary` one makes a standby's initial copy, and a `fetch` brings the rows to a new owner
+// that has none. `../plan/step.ts` explains each kind of step.
 
 type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
 

@@ -18,7 +18,11 @@ export async function createSlot(db: Database, name: string): Promise<number> {
   )
 }
 
-/** A slot can decode with a publication only from the point at which that was created, so this comes before the retention slot. */
+/**
+ * Creates the publication by which this database decodes what it has applied as a standby: the marks (heartbeat rows), and the
+ * ids of mixed transactions, which commit in two databases. A slot can use a publication only from the point of its creation on,
+ * so this comes before the retention slot.
+ */
 async function publishAppliedMarks(db: Database): Promise<void> {
   if (await value(db, 'select true from pg_publication where pubname = $1', [APPLIED_MARKS])) return
   await db.query(

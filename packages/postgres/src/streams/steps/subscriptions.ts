@@ -54,6 +54,7 @@ export async function subscribe(
   { publication, copies, twin }: Subscribing,
 ): Promise<void> {
   const hasOwnRemainder = (oid = 0): boolean => twin === undefined || oid % twin.count === twin.place
+  // Creating and deleting a large object uses up one oid, and reveals the counter.
   const consumeOid = 'select oid, lo_unlink(oid) from lo_create(0) oid'
   const options = [
     `create_slot = false, enabled = false, streaming = off, copy_data = ${copies}`,

@@ -11,6 +11,9 @@ import type { Facts } from '../plan/step.ts'
 // Pure predicates for the rolling upgrade from release 0.4.0. That release had a stream (a subscription with its slot)
 // for each ownership, or `term`: the time for which one database writes a key range. Such old streams run on until the
 // `steady` stream, which all ranges between two databases share, has replaced them.
+//
+// The agent is the process that manages a database, and its peers are the other databases. A mark is a heartbeat row in a stream.
+// A copy is a database's record of its rows of a range, and a transfer is the planned move of a range.
 
 export const isOldStream = ({ oldPublication }: Stream): boolean => oldPublication !== undefined
 

@@ -86,7 +86,9 @@ export function readHidden(db: Database): Promise<Hidden[]> {
 export const dropGuardsSql = (table: Hidden): string[] =>
   table.numbers.map((number) => `drop trigger if exists ${guardName(number)} on ${quoteTable(table)}`)
 
-/** Removes the entries of columns and tables that are gone. */
+/**
+ * SQL that removes the entries of dropped columns and tables. A whole table is tested by `ctid`, whose attribute number is -1.
+ */
 export const FORGET_DROPPED = `
 delete from meridian.hidden where not exists (
   select from pg_attribute where attrelid = relation and attnum = case number when 0 then -1 else number end and not attisdropped);

@@ -66,6 +66,7 @@ export class SchemaTarget implements SubjectHandler {
       if (order.version.number > order.active.number + 1)
         throw new MeridianError('INVALID_ARGUMENT', 'each version of a schema must pass its own gate')
       await this.#reach(context, { ...order, stage: 'check' })
+      // Wait for any `meridian schema run`, which changes the databases directly through its migration login.
       await awaitLogin(context)
       const version = await planned(order, await order.versions.version(order.version.digest, signal), signal)
       if (version.number <= order.active.number) return
@@ -109,6 +110,7 @@ export class SchemaTarget implements SubjectHandler {
   async #reach(context: SchemaContext, order: Order): Promise<void> {
     const { db, signal } = context
     const { stage, versions, active } = order
+    // The journal is this database's record of the versions that it has completed, and of those that are pending.
     const first = await readJournal(db)
     // A database without any version may have joined later with current tables. It then takes its version from a peer.
     if (first.completed === 0 && first.pending.length === 0 && active.number > 1)
@@ -147,8 +149,8 @@ export class SchemaTarget implements SubjectHandler {
     if (hasNewTables) await awaitStreams(context)
     // Keep the list of skipped checks after a mere check, so that the user can still read it.
     if ((stage === 'contract' && versionsToApply.length > 0) || stage === 'revert') this.#unchecked = []
-    // An earlier agent process may have committed its change, and died before it ended the pause of writes. The pause of
-    // `schema run` or of a restore point must stay, or the proxies would stop holding transactions back.
+    // An earlier agent process may have committed its change, and died before it ended the pause of writes. So end it, unless it
+    // belongs to `schema run` or to a restore point, whose sessions hold this advisory lock.
     await db.query(`${END_PAUSE} where not exists (${holdersSql(LOGIN_LOCKS.record)})`)
     await context.changed()
     // The last order remains in force after its rollout has ended. A stream that stops then is not the version's fault.

@@ -120,6 +120,7 @@ export class Backfill {
     await this.#catchUp(members[0])
     const wire = await this.#wireOf(members[0])
     const [, answer, reaches] = await Promise.all([
+      // These four messages are pipelined. `aside` runs Meridian's SQL without the tool's role and search path.
       wire.run(`${begin}; ${PASS_FENCE}; ${aside(noteSql('tenants'))}`),
       wire.send(bytes),
       wire.ask<Reach[]>(aside(question)).catch((error: Error) => error),

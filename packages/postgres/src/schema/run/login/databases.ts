@@ -152,6 +152,7 @@ export class Databases implements Disposable {
       const incompleteness = ({ state }: { state: DatabaseState }): number =>
         Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
       const fewest = Math.min(...joined.map(incompleteness))
+      // The others need no pings if the first database is both near and as complete as any.
       const isUnbeatable = firstMs <= NEAR_MS && incompleteness(first) === fewest
       const otherMs = isUnbeatable ? [] : await Promise.all(rest.map(({ control }) => roundTripMs(control, clock)))
       const times = new Map([firstMs, ...otherMs].map((ms, at) => [joined[at]?.node, ms]))

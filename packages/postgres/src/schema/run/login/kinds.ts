@@ -32,6 +32,11 @@ interface Candidate extends Relation {
   readonly added: readonly string[]
 }
 
+/**
+ * Finds the new tables, and the global tables that have gained a column or refer to a table that the transaction has altered.
+ * `$1` describes the tables before the transaction, by OID, as `[relfilenode, number of columns, is a partition, ...]`. So `old`
+ * is the former number of columns, or NULL for a new table. An empty `tenant_column` marks a global table.
+ */
 const CANDIDATES = `
 select nspname as schema, relname as name, old is null as "isNew",
   array(select attname::text from pg_attribute where attrelid = c.oid and attnum > coalesce(old, 0) and not attisdropped) as added
@@ -93,6 +98,7 @@ export async function decideKinds(
 const isRequired = ({ columns }: Relation, names: readonly string[]): boolean =>
   columns.every(({ name, notNull }) => notNull || !names.includes(name))
 
+/** Decides a table's kind without regard to its parents. Undefined leaves it to {@link addChildren}, or to the default. */
 function ownKind(table: Candidate, chosenKinds: ChosenKinds, columns: readonly string[]): Kind | undefined {
   const why = 'you said so'
   for (const kind of ['global', 'local', 'shared'] as const) if (named(chosenKinds[kind], table)) return { kind, why }

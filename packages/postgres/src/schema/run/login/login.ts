@@ -106,6 +106,7 @@ export class MigrationLogin implements Disposable {
   }
 
   static async open(options: MigrationLoginOptions): Promise<MigrationLogin> {
+    // Close the connections if the constructor throws.
     using unused = new DisposableStack()
     const login = new MigrationLogin(unused.use(await Databases.open(options)), options)
     unused.move()
@@ -148,7 +149,10 @@ export class MigrationLogin implements Disposable {
     }
   }
 
-  /** Waits until no session pauses the writes. From the first call on, tenants cannot be moved to another owner. */
+  /**
+   * Keeps tenants at their present owners, for a backfill: from the first call on, no tenant can be moved. It also waits until no
+   * session pauses the writes.
+   */
   async holdOwners(): Promise<void> {
     await (this.#firstTurn ??= this.takeTurn().then((end) => end()))
     await this.#turn

@@ -60,6 +60,7 @@ export type Encode = (sql: string) => Buffer
 
 const complete = (tag: string): Buffer[] => [wireMessage('C', `${tag}\0`)]
 
+/** Builds an ErrorResponse message. An error of PostgreSQL keeps its SQLSTATE, and one of Meridian gets a fitting one. */
 function failure(error: unknown): Buffer {
   const own = isMeridianError(error) || !/^[\dA-Z]{5}$/.test(String(codeOf(error)))
   const code = own ? (SQLSTATES[String(codeOf(error))] ?? '55000') : String(codeOf(error))
@@ -258,6 +259,7 @@ export class ToolSession {
       this.#transaction ?? ((await this.#needsPause(statement, names)) ? await this.#pause() : undefined)
     if (transaction === undefined) {
       const bytes = encode(sql)
+      // A restart need not repeat reads, except those that take an advisory lock for the transaction.
       if (this.status !== 'I' && (way !== 'read' || /advisory_xact/i.test(sql)))
         this.#toRepeat.push({ bytes, statement })
       return lead.send(bytes)
@@ -347,6 +349,7 @@ export class ToolSession {
     return tables.some((name) => names.regional.has(name) || (needsTenants && names.tenant.has(name)))
   }
 
+  /** Pauses the application's writes, and restarts the tool's transaction in all databases. */
   async #pause(): Promise<Transaction> {
     const login = this.#login
     if (this.status === 'I') this.#isImplicit = true
@@ -385,6 +388,7 @@ export class ToolSession {
     return complete(isCommit ? 'COMMIT' : 'ROLLBACK')
   }
 
+  /** Runs a statement that allows no transaction, such as VACUUM or CREATE INDEX CONCURRENTLY, in all databases. */
   async #runAlone(statement: Classified, encode: Encode): Promise<Buffer[]> {
     const login = this.#login
     const alone = {

@@ -247,6 +247,7 @@ export class Transaction {
     if (prepared === undefined || (isSeen && this.#sources.split !== undefined)) {
       const { mayDefine, ...named } = await lead.ask<Named>(aside(namedSql(statement)))
       const before = (await this.#before[0]) ?? assertNever()
+      // `isBlind` means that the fence may miss written rows, as it can if the statement runs DDL (`mayDefine`).
       const judged = { ...statement, isBlind: statement.isBlind || (fills && mayDefine) }
       const isSplit = databases.members.length > 1 && (await this.#sources.note(judged, named.tables, before))
       this.#statementCache.set(key, (prepared = { isSplit, mayDefine }))
@@ -351,6 +352,9 @@ export class Transaction {
     return { decisions, found }
   }
 
+  /**
+   * Stores the journal in each database. This is not PREPARE TRANSACTION: the journal lets an agent run the transaction again.
+   */
   async #prepare(decisions: readonly Decision[], compared: readonly Compared[]): Promise<void> {
     const { databases, settings } = this.#options
     const { members, defaults } = databases
@@ -377,6 +381,7 @@ export class Transaction {
     if (outcome === 'unknown') throw new MeridianError('OUTCOME_UNKNOWN', unconfirmed)
   }
 
+  /** Refuses table definitions that differ between the databases, and patches rows that differ, as after `now()`. */
   async #compare(
     found: readonly Outcome[],
     patchRules: Pick<Comparing, 'doubtAbout' | 'wasEqual' | 'timeZone'>,
@@ -433,6 +438,7 @@ export class Transaction {
     return (member === databases.members[0] ? lead : member.follower) ?? assertNever()
   }
 
+  /** Makes the commit depend on this result, without waiting for it now. An error gets the name of its database. */
   #requireForCommit<T>({ node }: Member, result: Promise<T>): Promise<T> {
     const named = result.catch((error: unknown) =>
       Promise.reject(isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `${node}: ${messageOf(error)}`)),
@@ -447,6 +453,7 @@ export class Transaction {
       throw refusal(`the transaction has more than ${JOURNAL_BYTES_MAX / 2 ** 20} MiB of statements and data. Split it`)
   }
 
+  /** Ends a transaction that has exceeded the limit of the pause. Once it is committing, only busy connections are cut. */
   #expire(): void {
     const { databases } = this.#options
     const limit = formatMs(databases.pauseMs)

@@ -37,7 +37,10 @@ export interface Written extends QualifiedName {
 const MAY_HAVE_ROWS = `exists (select from pg_class part left join pg_am on pg_am.oid = relam where part.oid = any(parts)
   and relkind <> 'p' and (amname is distinct from 'heap' or pg_relation_size(part.oid) > 0))`
 
-/** The query for {@link Written}. A new table's `relfilenode` equals its OID until the table is rewritten. */
+/**
+ * The query for {@link Written}. `$1` describes each table before the transaction, by OID, as `[relfilenode, number of columns,
+ * is a partition, PostgreSQL's count of written rows]`. A new table's `relfilenode` equals its OID until the table is rewritten.
+ */
 const WRITTEN = `
 select c.oid::text, nspname as schema, relname as name, tenant_column as column,
   array(select json_build_object('name', attname, 'type', format_type(atttypid, atttypmod), 'isGenerated', attgenerated <> '')
