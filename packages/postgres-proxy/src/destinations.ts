@@ -1,9 +1,10 @@
 // Answers the question that precedes every transaction: which database owns this tenant, and may it be used now?
 //
-// The map, which comes from the control plane, assigns ranges of keys (encoded tenants) to databases, and may be stale. So
-// the proxy also polls each database's fence, its own record of the shards that it owns, and gets a short read lease on
-// each. A token orders the successive owners of a shard. A freeze stops a shard before a move, and waits until the proxies
-// have given their leases up.
+// The map, which comes from the control plane, assigns ranges of keys (encoded tenants) to databases, and may be stale. So the
+// proxy also polls each database's fence, its own record of the shards (parts of ranges) that it owns. Each poll renews a read
+// lease on each shard: the proxy's right to use it for a short time. A watch (`fence-watch.ts`) is the connection that polls. A
+// token orders the successive owners of a shard. A freeze stops a shard before a move, and waits until the proxies have given
+// their leases up. The home is the database that owns the global tables.
 
 import { randomInt } from 'node:crypto'
 import { systemClock } from '@meridian/loop'
@@ -38,7 +39,7 @@ const WHY: Readonly<Record<NoRouteReason, string>> = {
 
 const NO_MAP = 'the proxy has no map, and the database of its region does not serve the tenant'
 
-/** A running transaction. */
+/** A running transaction, which is told when its right to use its database may have ended. `session/permit.ts` implements it. */
 export interface Running {
   readonly server: ServerConnection
   /** Called when the map or a read lease may have changed. */
@@ -73,7 +74,10 @@ export class Destinations implements Disposable {
   readonly catalog: SharedCatalog
   readonly replayStatistics = new ReplayStatistics()
   readonly receipts: Receipts = new Receipts(this)
-  /** Pass the requests of mixed transactions on. A login to a distant database takes longer than the whole commit. */
+  /**
+   * Connections for the commits that write both a tenant and global rows (see `session/mixed-commit.ts`). They stay open,
+   * because a login to a distant database takes longer than the whole commit.
+   */
   readonly commitConnections = new OwnConnections('meridian commits', 60_000, 'proxy')
   readonly probes = new OwnConnections('meridian probes', 30_000)
   readonly unused = new UnusedLeases()
@@ -132,8 +136,8 @@ export class Destinations implements Disposable {
     if (!found.ok) return WHY[found.reason]
     const { route } = found
     if (!hasDatabase(route)) return 'its leader is no agent of a PostgreSQL database'
-    // An operator can force a fence open in an emergency. That overrides a freeze in the map, as an admission of held
-    // transactions does.
+    // Two things override a freeze in the map: an operator has forced the fence open in an emergency, or the database has asked
+    // to let the waiting transactions begin, to resolve a deadlock (see `held-admission.ts`).
     const watch = route.frozen === true ? this.#watches.get(route.clientAddress) : undefined
     const isOpen = watch?.isForced(this.routedKey(key)) === true || watch?.admits(this.routedKey(key)) === true
     return isOpen ? { ...route, frozen: false } : route
@@ -226,7 +230,8 @@ export class Destinations implements Disposable {
     this.watchUse.used(address)
     const known = this.#watches.get(address)
     if (known?.refusedKeys !== undefined) this.#refusedKeys.add(known.refusedKeys)
-    // A session with outdated credentials must not keep all others from the database, so those need not wait for their turn.
+    // A watch logs in with some session's credentials. If those were refused, a session with other credentials replaces the
+    // watch at once, without the usual pause, so that one outdated password does not keep everybody from the database.
     const mayDoBetter = known?.refusedKeys !== undefined && !this.#refusedKeys.has(login.keysFor)
     if (known?.isSpent === false && !mayDoBetter) return known
     const link = this.link(address)
@@ -267,7 +272,10 @@ export class Destinations implements Disposable {
     this.unused.release(this.#routes.moving?.(this.keyspace.name) ?? [], sourceOf)
   }
 
-  /** Reopens the failed monitoring connections to databases with sessions, whose agents would take this proxy for lost. */
+  /**
+   * Reopens the failed watches of databases that have sessions. Without a watch, the agent there would take this proxy for
+   * lost.
+   */
   reopenWatches(): void {
     for (const [{ address }, login] of this.watchUse.connections)
       if (this.#watches.get(address)?.isSpent !== false && !this.#refusedKeys.has(login.keysFor))
@@ -327,8 +335,8 @@ export class Destinations implements Disposable {
   }
 
   /**
-   * Finds a route without the map. A read lease proves that the database owns the key. Any other key has no route, so
-   * nothing takes a copy for the owner.
+   * Finds a route without the map, in the database of the proxy's region. A read lease proves that this database owns the key.
+   * Any other key gets no route, so that a replicated copy is never mistaken for the owner.
    */
   #inOwnFence(key: Key): Destination | undefined {
     for (const clientAddress of this.keyspace.ownMembers ?? []) {

@@ -1,10 +1,11 @@
-// Prevents stale reads at a former owner. A database's fence (its record of the shards, or ranges of tenants, that it owns)
-// refuses writes, but not reads: after tenant 42 has moved away, a SELECT would still return its old rows. So the proxy
-// forwards statements and responses only under a read lease, which it renews by polling the fence.
+// Prevents stale reads at a former owner. A range is an interval of tenants with one owner, and a shard is a part of a range. A
+// database's fence, its record of the shards that it owns, refuses writes but not reads: after tenant 42 has moved away, a
+// SELECT would still return its old rows. So the proxy passes statements and responses on only under a read lease, a right of
+// short duration that it renews by polling the fence. A write lease is the database's own time-limited right to write.
 //
-// A freeze stops a shard before a move. It recalls the leases by NOTIFY, and waits until each proxy confirms, has reported
+// A freeze stops a shard before a move. It recalls the read leases by NOTIFY, and waits until each proxy confirms, has reported
 // the shard as drained (unused), or lets its lease expire. An opening is the number that a shard gets when it is opened in a
-// database. A token's generation rises when the range gets another owner or other bounds.
+// database. A token orders a shard's owners; its generation rises when the range gets another owner or other bounds.
 
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { mirrorFence, overlapping, PAUSE_CHANNEL, PROXY_SESSIONS, READ_LEASE } from '@meridian/postgres'
@@ -60,8 +61,12 @@ export interface ReadLease extends KeyRange {
   readonly opening: number
   readonly token: Token
   /**
-   * `recalled`: by a freeze after the last commit, or by a split or a merge. `expired`: the owner's lease has ended. A lease
-   * that has ended is never `held` again.
+   * - `held`: the proxy has the lease, until `untilMs`.
+   * - `recalled`: a freeze has taken it back after the shard's last commit, or the shard was split or merged.
+   * - `expired`: the database's write lease has ended.
+   * - `none`: the proxy has not got the lease, or has given it up or lost it.
+   *
+   * A lease that has ended is never `held` again.
    */
   state: 'held' | 'recalled' | 'expired' | 'none'
   /** When the lease ends, by `systemClock`. */
@@ -129,7 +134,7 @@ export interface FenceEvents {
   onChange(): void
   /** Called when the transaction of this backend holds up a freeze. */
   onAbort(processId: number): void
-  /** Called when the database asks to admit the transactions that are held. */
+  /** Called when the database asks to let waiting transactions begin, because a running one may depend on them. */
   onAdmit(): void
   /** If given, each renewal also measures the round trip. */
   readonly onPing?: ((ms: number, isSynchronous: boolean) => void) | undefined
@@ -142,7 +147,7 @@ interface PendingQuery {
 
 /** The proxy's own connection to one database. It keeps a read lease on every open shard, and hears of freezes and pauses. */
 export class FenceWatch {
-  /** The leases on the shards in use, by opening. The last poll stands for the others, so a renewal costs nothing for them. */
+  /** The leases on the shards in use, by opening. `leaseOf` creates any other from the last poll, so it needs no renewal. */
   readonly #leases = new Map<number, ReadLease>()
   /** Why the watch has ended. It is an SqlError if trying again is of no use. */
   failure: Error | undefined
@@ -250,7 +255,7 @@ export class FenceWatch {
     return getOrInsert(this.#leases, shard.opening, () => this.#renewed(undefined, shard, fence, this.#sentAtMs))
   }
 
-  /** Whether held transactions are being admitted, and the key's shard takes writes. */
+  /** Whether waiting transactions may begin for a moment (see `held-admission.ts`), and the key's shard takes writes. */
   admits(key: Key): boolean {
     const shard = this.admission.state === 'open' ? this.#shardOf(key) : undefined
     return shard?.state === 'open' && (this.#fence?.leases[shard.lease] ?? 0) > 0
@@ -353,7 +358,7 @@ export class FenceWatch {
     if (this.#reports.delete(opening)) this.#ask(READ_LEASE.resumeSql(opening))
   }
 
-  /** Rows and notifications count in the order of their arrival. */
+  /** Handles a message of the database. Rows and notifications take effect in the order of their arrival. */
   #onMessage(whole: Buffer): void {
     const [[type], [question]] = [whole, this.#pendingQueries]
     if (type === SERVER.dataRow) question?.onRow(rowOf(whole), question.sentAtMs)

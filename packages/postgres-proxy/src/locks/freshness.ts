@@ -1,3 +1,7 @@
+// Lets the holder of an advisory lock read all that the previous holder has committed. The lock is granted at the home, the
+// database that owns the global tables, but the holder may read replicated copies in another database. Without a wait, two
+// sessions that increment a counter under the lock could both read the same value from their regions' copies.
+
 import { systemClock } from '@meridian/loop'
 import { RUN } from '../routing/admission.ts'
 import type { Admission } from '../routing/admission.ts'
@@ -21,9 +25,8 @@ interface Grant {
 }
 
 /**
- * Lets the holder of an advisory lock read all that the previous holder has committed. Otherwise two sessions that increment a
- * counter under the lock could both read the same value from their regions' copies. The read checks apply `floorMs` to
- * tenants' rows. This class waits for global rows, and before a transaction takes a snapshot that it will keep.
+ * Remembers when a session last got a lock. `judge` delays a statement that may read global rows, or begins a transaction that
+ * keeps one snapshot. For other reads of tenant rows, `routing/facts/describe.ts` compares the copy with `floorMs`.
  */
 export class Freshness {
   #grant: Grant | undefined
@@ -58,9 +61,13 @@ export class Freshness {
     const { copy } = destinations.watch(server.address, upstream.options.login)
     const { view } = copy
     const home = destinations.find(destinations.homeKey)
+    // `source` is the name of the home's agent. It is undefined if the session is at the home, or the home is unknown.
     const source = typeof home === 'string' || home.clientAddress === server.address ? undefined : home.leader
+    // `view` is the last poll of the session's database, and `receipts` has the LSN up to which that has applied each source's
+    // commits. A source without an entry has no steady stream to this database, so there is no LSN to wait for.
     const lacksGlobalRows =
       source !== undefined && (view === undefined || (view.receipts[source] ?? Infinity) < grant.lsn)
+    // The copy of other owners' tenants is fit to be read (`hasCopyLease`), but is not known to be newer than the grant.
     const lacksTenantRows = view !== undefined && view.leasedAtMs < grant.atMs && hasCopyLease(view)
     if (!lacksGlobalRows && !lacksTenantRows) return RUN
     const { sql = '', shape } = statement

@@ -1,3 +1,8 @@
+// Manages the advisory locks of one client session. So that all regions share them, the proxy takes them on a second connection
+// (`lock-connection.ts`) to the home, the database that owns the global tables. A lock statement is a SELECT that only takes or
+// releases such locks. The journal lists a transaction's lock statements with their outcomes: if the proxy runs the transaction
+// again in another database, they get those outcomes, and no lock is taken twice.
+
 import { systemClock } from '@meridian/loop'
 import { RUN } from '../routing/admission.ts'
 import type { Admission } from '../routing/admission.ts'
@@ -13,10 +18,7 @@ import type { Release } from './releases.ts'
 
 const DEADLOCK_AFTER_MS = 1000
 
-/**
- * The advisory locks that a session holds on its lock connection to the home, the database that owns the global tables. The
- * session never outlives these locks, and they are not released while one of its statements can still commit.
- */
+/** The session never outlives its locks, and they are not released while one of its statements can still commit. */
 export class HeldLocks {
   readonly freshness = new Freshness()
   journal = new Journal()
@@ -39,7 +41,9 @@ export class HeldLocks {
     return this.isHolding || !this.journal.isEmpty || this.#connection?.work !== undefined
   }
 
-  /** Holds a statement back until earlier releases are complete, and while the locks may be lost. */
+  /**
+   * Makes a statement wait until earlier releases are complete, and while it is uncertain that the session still has its locks.
+   */
   judge(): Admission {
     const [session, connection] = [this.#session, this.#connection]
     this.#sentAtMs = systemClock.nowMs()
@@ -70,6 +74,7 @@ export class HeldLocks {
 
   /** Releases what a statement in the session's own database would have released in one PostgreSQL. */
   follow(release: Release): void {
+    // `releases.ts` reports `SELECT pg_advisory_unlock_all()` under its command tag, `SELECT 1`.
     if (release.tag === 'DISCARD ALL' || release.tag === 'SELECT 1')
       return this.#connection?.release('select pg_catalog.pg_advisory_unlock_all()')
     const savepoint = this.journal.follow(release)
@@ -94,7 +99,10 @@ export class HeldLocks {
     this.#connection?.endTransaction()
   }
 
-  /** Called periodically. Closes an unused connection, and cancels a statement that waits for its own session's locks. */
+  /**
+   * Called periodically. Closes an unused lock connection. Also cancels a statement that is blocked by its own session's locks:
+   * PostgreSQL does not know that the two connections belong together, and so cannot detect that deadlock.
+   */
   review(): void {
     const [connection, { server, exchange }, sentAtMs] = [this.#connection, this.#session, this.#sentAtMs]
     connection?.closeIfUnused()

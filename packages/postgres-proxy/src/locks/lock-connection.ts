@@ -1,3 +1,7 @@
+// A session's second connection, which holds its advisory locks at the home, the database that owns the global tables. Sessions
+// of all regions take their locks there, so that `pg_advisory_lock(1)` excludes them all. A lock statement is a SELECT that
+// only takes or releases such locks; `session-locks.ts` diverts it to this connection.
+
 import { systemClock, unlessAborted } from '@meridian/loop'
 import { PROXY_SESSIONS } from '@meridian/postgres'
 import type { LockStatement } from '@meridian/postgres/statements'
@@ -27,6 +31,7 @@ const SETTINGS = Object.entries({
   idle_in_transaction_session_timeout: String(LEASE.timeoutMs),
 })
 const SET = 'select pg_catalog.set_config($1, $2, false)'
+/** Returns whether the connection has any advisory lock, and the home's present LSN as a number. */
 const STATE = `select exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()),
   pg_catalog.pg_current_wal_insert_lsn() - '0/0'`
 const NEVER = new AbortController().signal
@@ -38,8 +43,8 @@ export interface LockRequest extends LockStatement {
 }
 
 /**
- * A session's second connection, which holds its advisory locks at the home, the database that owns the global tables. It
- * keeps a transaction open for transaction-level locks, with a savepoint before each statement.
+ * Runs lock statements one at a time. For transaction-level locks it keeps a transaction open, with a savepoint before each
+ * statement, so that a ROLLBACK TO of the client can release the same locks as in one PostgreSQL.
  */
 export class LockConnection {
   /** Whether the connection holds a lock on which the client relies. */
@@ -78,7 +83,12 @@ export class LockConnection {
     })
   }
 
-  /** Logs in at the home. @param onLoss called if the connection ends while it holds a lock @throws as `hold` */
+  /**
+   * Logs in at the home, and waits for that if it is unavailable.
+   *
+   * @param onLoss called if the connection ends while it holds a lock
+   * @throws SqlError if the login is refused, or the home stays unavailable for `holdMs`; the reason of `signal`
+   */
   static async open(
     options: PermitOptions,
     signal: AbortSignal,
@@ -106,8 +116,8 @@ export class LockConnection {
   }
 
   /**
-   * Whether the locks are certainly still held, and a read lease proves that no other database has become the home. If not,
-   * this asks for the missing proof.
+   * Whether the locks are certainly still held, and a recent poll (a read lease) proves that no other database has become the
+   * home. If not, this asks for the missing proof.
    */
   isAtHome(): boolean {
     if (this.isHolding && this.#work === undefined && systemClock.nowMs() - this.#confirmedAtMs > LEASE.trustMs) {
@@ -140,6 +150,8 @@ export class LockConnection {
       ...(savepoint === undefined ? [] : [statement(`savepoint ${savepoint}`, [])]),
     ]
     const outcome = await this.#enqueue(async () => {
+      // Three batches share one round trip: the preparation, the client's statement, and `STATE`. Only the second may wait
+      // long.
       this.#server.peer.socket.write(Buffer.concat([...before, SYNC, messages, message(CLIENT.query, STATE)]))
       lastRow(await this.#readSoon())
       this.#mayHoldSessionLock ||= takesSessionLock

@@ -1,4 +1,6 @@
-// Reads the settings of a client's session that decide where a lock statement runs, what it means, and how long it may wait.
+// Reads the settings of a client's session before a lock statement, a SELECT that only takes or releases advisory locks. The
+// proxy normally runs that on a second connection, the lock connection, to the one database in which all regions share their
+// locks. The settings decide whether it does so, what the statement means there, and how long it may wait.
 
 import { PROXY_LOCKS } from '@meridian/postgres'
 import { maxAgeOf, ReadSettings, SETTINGS_SQL } from '../routing/facts/settings.ts'
@@ -6,10 +8,13 @@ import { statement } from '../server-connection.ts'
 import type { SessionContext } from '../session/context.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
-/** The encoding comes first, because the other values are written in it. */
+/** The settings that the lock connection takes over. The encoding comes first, because the other values are written in it. */
 const COPIED = ['client_encoding', 'standard_conforming_strings', 'search_path', 'role', 'lock_timeout']
 const COLUMNS = ['default_transaction_isolation', 'statement_timeout', 'deadlock_timeout', ...COPIED]
-/** Meridian's triggers take shared two-key locks, whose first keys differ only in their lowest 21 bits. */
+/**
+ * Tests whether the client has advisory locks on its own connection. It leaves out those of Meridian's triggers, which are
+ * shared two-key locks whose first keys differ from `PROXY_LOCKS` only in their lowest 21 bits.
+ */
 const HAS_OWN_LOCKS = `exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()
   and not (objsubid = 2 and mode = 'ShareLock' and classid::pg_catalog.int8 >> 21 = ${PROXY_LOCKS >> 21}))`
 const CURRENT = COLUMNS.map((name) => `pg_catalog.current_setting('${name}')`).join(', ')
@@ -33,9 +38,11 @@ export interface LockSettings {
 export async function readLockSettings(session: SessionContext, mayHaveOwnLocks: boolean): Promise<LockSettings> {
   const { server, exchange } = session
   const sql = `select ${mayHaveOwnLocks ? HAS_OWN_LOCKS : 'false'}, ${CURRENT}, * from (${SETTINGS_SQL}) settings`
+  // `ask` ends with a Sync, and is for use between transactions. `peek` sends none, so it is safe inside the client's batch.
   const [row = []] = await session
     .step((signal) => (exchange.isIdle ? server.ask([statement(sql, [])], signal) : server.peek(sql, [], signal)))
     .catch((error: unknown) => {
+      // The query is still unanswered, so the connection cannot serve the client any more.
       if (server.isAsking)
         session.events.onEnd(new SqlError(SQLSTATE.connectionFailure, 'the database did not answer the proxy'))
       throw error
@@ -48,6 +55,7 @@ export async function readLockSettings(session: SessionContext, mayHaveOwnLocks:
     hasOwnLocks: hasOwnLocks === 't',
     keepsSnapshot: ofReads.keepsSnapshot,
     keepsSnapshotByDefault: !defaultIsolation.startsWith('read'),
+    // `maxAgeOf` parses a duration in PostgreSQL's units, such as `5s`, into milliseconds.
     statementTimeoutMs: Number(maxAgeOf(statementTimeout)),
     deadlockTimeoutMs: Number(maxAgeOf(deadlockTimeout)),
     copied: COPIED.map((name, at) => [name, values[at] ?? '']),

@@ -1,11 +1,15 @@
-// Finds the statements that release advisory locks as a side effect. `ROLLBACK TO` releases the transaction-level locks
-// that were taken since its savepoint, and the reset query of a connection pool releases all session-level locks.
+// Finds the statements that release advisory locks as a side effect. `ROLLBACK TO` releases the transaction-level locks that
+// were taken since its savepoint, and the reset query of a connection pool releases all session-level locks. The proxy holds a
+// session's locks on a second connection, so it has to repeat these releases there.
 
 import { sqlTokens } from '@meridian/postgres/statements'
 import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
 
-/** A statement that takes effect when the database reports its command tag. `SELECT 1` is `pg_advisory_unlock_all()`. */
+/**
+ * A release, which the proxy repeats when the session's database reports this command tag, and so has run the statement.
+ * `SELECT 1` is the tag of `SELECT pg_advisory_unlock_all()`, which returns one row.
+ */
 export interface Release {
   readonly tag: 'SAVEPOINT' | 'RELEASE' | 'ROLLBACK' | 'DISCARD ALL' | 'SELECT 1'
   readonly savepoint?: string | undefined
@@ -30,6 +34,7 @@ export function releasesIn({ sql = '', shape }: Statement, backslashes: boolean)
     else statements.at(-1)?.push(kind === 'name' || kind === 'sign' ? text : '?')
   }
   const releases: Release[] = []
+  // After another statement that may have the tag `SELECT 1`, that tag would not prove that the unlock has run.
   let mayHaveSelected = false
   for (const words of statements) {
     const [form, savepoint] = [words.join(' '), words.at(-1)?.slice(0, NAME_BYTES)]

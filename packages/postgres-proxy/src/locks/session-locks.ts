@@ -5,6 +5,9 @@
 //
 // The session's own database parses and binds a lock statement, but never executes it. It gets a placeholder that does
 // nothing, and the home's responses replace the response to that.
+//
+// A journal (`journal.ts`) keeps the outcomes of the transaction's lock statements. A replay, which runs the transaction again
+// in another database, gets those outcomes instead of taking the locks twice.
 
 import { refusal } from '@meridian/postgres/routing'
 import type { LockStatement } from '@meridian/postgres/statements'
@@ -110,7 +113,9 @@ export class SessionLocks {
     return !this.#isTransactionBound && lockStatementOf(statement) !== undefined
   }
 
-  /** Holds the current Query or Bind back until the session's locks allow it to be routed. */
+  /**
+   * Makes the current Query or Bind wait until the session's locks allow it to be routed, and notes the locks that it releases.
+   */
   prepare(statement: Statement): Admission {
     const [session, { held }] = [this.#session, this]
     const lock = (this.#statement = lockStatementOf(statement))
@@ -172,12 +177,13 @@ export class SessionLocks {
     if (request === undefined) return RUN
     const whole = session.client.reader.whole(SHORT_BYTES_MAX)
     if (whole === undefined) return INCOMPLETE
+    // The last four bytes of an Execute are its row limit.
     const rowsMax = whole.subarray(-4)
     const messages = Buffer.concat([request.messages, message(CLIENT.execute, '', rowsMax), SYNC])
     return this.#execute({ ...request, messages })
   }
 
-  /** Notes that the client's current message has gone to the database, or that a failing stand-in has. */
+  /** Notes that the client's current message has been sent. @param isRefused a message that must fail was sent in its place */
   sent(isRefused: boolean): void {
     if (this.#current === undefined) return
     if (isRefused) this.#checkReported()
@@ -188,6 +194,7 @@ export class SessionLocks {
     if (!isBind && action?.request !== undefined && journal.next !== undefined) journal.advance()
     if (isRefused) return
     if (portal !== undefined) {
+      // After its Execute, the portal of a lock statement is used up, and a further Execute gets no rows.
       const next = isBind ? action : action?.responses && { responses: NO_MORE_ROWS }
       if (next === undefined) this.#portals.delete(portal)
       else this.#portals.set(portal, next)

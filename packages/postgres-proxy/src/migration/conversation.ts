@@ -1,3 +1,7 @@
+// The server side of PostgreSQL's wire protocol for a schema migration tool, such as Flyway. The tool connects to a temporary
+// endpoint of Meridian as if that were one database. Each of its statements goes to a `ToolSession` (in
+// `@meridian/postgres/migrations`), which applies the migration to the databases of all regions.
+
 import { splitStatements } from '@meridian/postgres/migrations'
 import type { Parsed, ToolSession } from '@meridian/postgres/migrations'
 import { refusal } from '@meridian/postgres/routing'
@@ -37,9 +41,8 @@ const without = (answer: readonly Buffer[], ...types: readonly number[]): Buffer
   answer.filter(([type = 0]) => !types.includes(type))
 
 /**
- * Acts as a PostgreSQL server for one connection of a schema migration tool. It hands each statement to a `ToolSession`,
- * which applies the migration to the databases of all regions. Prepared statements and portals stay here. Each statement
- * goes to the databases with all that it needs, so any of them can run it, also later from a journal.
+ * Serves one connection of the tool. Prepared statements and portals exist only here. Each statement goes to the databases with
+ * its own Parse and Bind, so that any of them can run it, also later from the migration's stored list of statements.
  */
 export class Conversation {
   readonly #client: Peer
@@ -48,7 +51,7 @@ export class Conversation {
   readonly #portals = new Map<string, Portal>()
   readonly #reported = new Map<string, string>()
   #out: Buffer[] = []
-  /** A portal whose description comes with its rows, if it is run next. */
+  /** The portal of a Describe that is not answered yet. If its Execute comes next, one request to the database serves both. */
   #described: Portal | undefined
   /** After an error, messages are skipped up to the next Sync. */
   #hasFailed = false
@@ -266,6 +269,7 @@ function parse(bytes: string): Parsed[] {
 const takesData = ({ node }: Parsed): boolean =>
   'CopyStmt' in node && node.CopyStmt.is_from === true && node.CopyStmt.filename === undefined
 
+/** Builds a self-contained batch for a portal: Parse, Bind, Describe, the messages in `more`, and Sync. */
 const bound = ({ types, values }: Portal, sql: string, ...more: readonly Buffer[]): Buffer =>
   Buffer.concat([
     parseStatement('', asBytes(sql), types),

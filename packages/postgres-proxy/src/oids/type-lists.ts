@@ -1,3 +1,6 @@
+// A user-defined type, such as an enum, has another OID in each region's database, but drivers cache the OIDs that they have
+// seen. So when the proxy moves a session to another database, it must translate them. This file lists each database's types.
+
 import { statement } from '../server-connection.ts'
 import type { Row } from '../server-connection.ts'
 

@@ -1,6 +1,9 @@
-// The outcome of the check that precedes every statement: whether the session's present database can answer it correctly.
-// The router produces it, and the session carries it out. A key is an encoded tenant, and the home is the region that
-// owns the global tables. A replay rolls a transaction back and sends its messages again.
+// Defines the type `Admission`: the verdict on one statement, which is to run here, go to another database, wait, or fail. This
+// file has no logic. `routing/admit.ts` computes the verdict from the rules of routing, `session/admission.ts` combines it with
+// the checks of advisory locks, and `session/requests.ts` carries it out.
+//
+// A key is an encoded tenant, and the home is the region that owns the global tables. A replay rolls a transaction back and
+// sends its messages again.
 
 import { refusal } from '@meridian/postgres/routing'
 import type { Key } from '@meridian/topology'

@@ -1,5 +1,10 @@
-// Routes one statement of a client: analyzes it, describes its session for `route`, and turns the answer into an admission,
-// which tells the session to send the statement, wait, change the database, or fail. The session calls again after each wait.
+// Computes where one statement of a client may run. It analyzes the statement, describes the session, calls the pure function
+// `route` (`postgres/src/routing/route.ts`), and turns the answer into an `Admission`: send, wait, change the database, or
+// fail. `routing/admission.ts` only defines that type. `session/admission.ts` is the session's entry point, which gets here
+// through `session-router.ts`, and again after each wait.
+//
+// The catalog is the proxy's cached schema. A view is what polls have shown of a database's copy of other owners' tenants. The
+// checks, which an operator can switch off, keep statements from reading such a copy while it is incomplete or too old.
 
 import { systemClock } from '@meridian/loop'
 import { areChecksOn, refusal, route } from '@meridian/postgres/routing'
@@ -42,7 +47,7 @@ export interface Admitted {
 
 const UNCHECKED: Admitted = { admission: RUN }
 
-/** @param waiting returns what is known of the statement from earlier calls */
+/** Decides what becomes of a statement. @param waiting returns what is known of the statement from earlier calls */
 export function admit(router: RouterView, statement: Statement, waiting: () => PendingStatement): Admitted {
   const { session } = router
   const { destinations, server, upstream, client, longTexts } = session
@@ -73,6 +78,7 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const guardedQuery = checksRows ? prepareForOtherTenants(router, subject, facts, outcome) : undefined
   const admission = carryOut(router, pending, subject, facts, outcome)
   const isNotRunHere = outcome.reason === 'advisory-lock' || outcome.reason === 'transaction-has-failed'
+  // A statement that only takes advisory locks, and does not run in this database, must not tie the transaction to it.
   const seen = facts.statement.lock !== undefined && isNotRunHere ? catalog.analyze(HARMLESS, server) : analyzed
   return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery }
 }
@@ -109,6 +115,7 @@ function prepareForOtherTenants(
   { reason }: Route,
 ): Buffer | undefined {
   if (reason === 'named-tenant' && analysis.bySettings === undefined) return undefined
+  // The statement may use any tenant, so none of the proxy's read leases counts as unused and is given up before a move.
   if (facts.statement.lock === undefined) session.destinations.unused.usedAll()
   if (view === undefined || reason === 'catalog' || reason === 'ends-transaction') return undefined
   // The statement's Parse may have taken the snapshot.

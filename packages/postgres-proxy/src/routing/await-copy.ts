@@ -1,6 +1,9 @@
 // Sessions without a tenant read one nearby database, the reading database, which has replicated copies of other regions'
 // tenants. After a transaction in another database, the client must not find an older state there. So the last response of that
 // transaction waits until the copy has caught up, or until readers no longer trust so old a copy.
+//
+// A heartbeat is a row that each owner writes periodically, and whose arrival shows how recent the copy is. A receipt is a
+// quicker proof for one commit: an LSN of the owner, which the copy reports once it has applied everything before it.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
@@ -24,8 +27,9 @@ export const isOutsideReading = ({ destinations, server }: RoutedSession): boole
   server.address !== destinations.reading.address && destinations.copyAt(server.address)?.view?.isOn !== false
 
 /**
- * Waits after a transaction outside the reading database. Afterwards, no session of this region reads the copy without
- * the commits from before this call, unless its role allows older rows. See `COPY_LEASE`.
+ * Waits after a transaction outside the reading database. Afterwards, no session of this region reads the copy without the
+ * commits from before this call, unless its `meridian.max_age` allows older rows. `postgres/src/stored/sql/copy-lease-sql.ts`
+ * has the protocol.
  *
  * @param allowsOld this session allows older rows, so it needs the commit there even if nobody else reads
  * @param askReceipt returns the LSN of the session's commit. Without it, only the heartbeats show how recent the copy is

@@ -1,8 +1,9 @@
 // After a tenant is restricted to eu-west, the database of us-east lacks its rows, and cannot answer
-// `SELECT count(*) FROM accounts`. If another owner keeps a copy of every tenant, the transaction is forwarded there.
+// `SELECT count(*) FROM accounts`. If another owner keeps a copy of every tenant (a complete copy), the transaction is
+// forwarded there. This file chooses that database, and waits for it.
 //
-// The statement waits in the proxy until that copy has every commit from before it arrived, and only then leaves. So even
-// a REPEATABLE READ snapshot has those commits, and an outage of the other region fails the statement, but not its session.
+// The statement waits in the proxy until that copy has every commit from before it arrived, and only then leaves. So even a
+// REPEATABLE READ snapshot has those commits, and an outage of the other region fails the statement, but not its session.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
@@ -26,8 +27,10 @@ export function completeCopyFor(session: RoutedSession, sinceMs: number): Comple
   const candidates = destinations.owners
     .filter(({ holdsAll, address }) => holdsAll && address !== server.address)
     .map(({ address, key }) => ({ address, key, view: destinations.watch(address, upstream.options.login).copy.view }))
+    // `view` is the last poll of the database. `absent` means that it lacks some tenants, whatever the map says.
     .filter(({ view }) => view?.state !== 'absent')
     .toSorted((a, b) => destinations.link(a.address).distanceMs - destinations.link(b.address).distanceMs)
+  // A database has a copy lease if a recent poll has found its copy complete, and at most about 2 s old.
   const chosen = candidates.find(({ view }) => hasCopyLease(view)) ?? candidates[0]
   if (chosen === undefined) return undefined
   const { address, key, view } = chosen
@@ -55,6 +58,7 @@ export function awaitCommits({ destinations, upstream }: RoutedSession, address:
   const until = (signal: AbortSignal): Promise<void> => {
     const { login } = upstream.options
     const { copy } = destinations.watch(address, login)
+    // Receipts are LSNs that the owners send on request. They prove the copy current sooner than the periodic heartbeats do.
     if (address !== destinations.reading.address && hasCopyLease(copy.view))
       destinations.receipts.request(address, sinceMs, login)
     return copy.next('reader', sinceMs, COPY_EVERY_MS, signal)

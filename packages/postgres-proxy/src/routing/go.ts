@@ -1,6 +1,9 @@
-// Sends a statement where `route` has said that it must go, as soon as that place is ready for it. The session then moves, and
-// replays its transaction if that has begun. The home is the database that owns the global tables, and a complete copy is
-// another owner's replica of all tenants.
+// Handles the answer `go` of `route` (`postgres/src/routing/route.ts`), which says that a statement must run somewhere else.
+// The result is a wait until that place is ready, or an admission with the key (an encoded tenant) of a tenant that the target
+// database owns. The session then moves, and replays its transaction there if that has begun.
+//
+// The home is the database that owns the global tables, and a complete copy is another owner's replica of all tenants. A copy
+// is `late` while it may lack recent commits, and `absent` if its database lacks some tenants altogether.
 
 import { refusal } from '@meridian/postgres/routing'
 import type { Facts, Go } from '@meridian/postgres/routing'
@@ -47,7 +50,9 @@ export function go(
       const delay = target.to === 'owner' ? awaitReadyOwner(router, pending, subject, facts, key) : undefined
       if (delay !== undefined) return delay
       if (facts.database.state !== 'absent') return routeTo(destinations.routedKey(key))
-      // A snapshot that is taken on the complete copy may have to serve a later read of all tenants too.
+      // This database lacks some tenants. If the target is also the complete copy, a snapshot that is taken there may have to
+      // serve a later read of all tenants, so the copy must catch up first. Either way the transaction counts as `isForwarded`,
+      // which marks every trip from such a database to an owner or a copy, and not only what the manual calls forwarding.
       const keepsSnapshot = facts.session.keepsSnapshot && facts.transaction.isOpen
       const copy = keepsSnapshot ? completeCopyFor(session, pending.sinceMs) : undefined
       if (isCatchingUp(session, copy, key)) return awaitCommits(session, copy.address, pending.sinceMs)

@@ -1,3 +1,6 @@
+// Keeps COPY FROM from storing rows in a region that must not have them. "Copy" here is the SQL command, not a replica. The
+// fence is the trigger in each database that refuses writes to tenants that the database does not own.
+
 import { quoteName } from '@meridian/postgres'
 import { asBytes, CLIENT, message } from '../wire/messages.ts'
 
@@ -8,9 +11,10 @@ import { asBytes, CLIENT, message } from '../wire/messages.ts'
  */
 export function guardedCopy(sql: string, tenantColumn: string): Buffer {
   const tenant = asBytes(quoteName(tenantColumn))
-  // `admit` raises the fence's own error. If the tenant has just arrived, it returns, and `refuse` asks for a retry.
+  // For a foreign tenant, the SQL function `meridian.admit` raises the fence's own error. If the tenant has just moved here, it
+  // returns instead, and `meridian.refuse` raises an error that asks the client to retry.
   const refusal = `meridian.refuse('NOT_LEADER', meridian.admit(${tenant})::pg_catalog.text) is null`
   const guard = `where case when meridian.owns(${tenant}) then true else ${refusal} end`
-  // The line break ends a comment.
+  // The line break ends a `--` comment with which the client's text may end.
   return message(CLIENT.query, `${sql.trimEnd().replace(/;$/, '')}\n${guard}`)
 }

@@ -1,5 +1,9 @@
 // Recognizes the statements that the fence cannot refuse. The fence is a database's check that refuses writes to tenants that
 // it does not own, after which the proxy has to replay the transaction in another database.
+//
+// In an analysis, `isOpaque` means that a statement may do more than its text shows, and `reach: 'open'` that it may reach any
+// tenant. `unproven`, `regional` and `homeOnly` are set if it is not known to be safe on a replica, is tied to its database (as
+// by NOTIFY), or needs the database that owns the global tables. `pins` are the values that limit it to certain tenants.
 
 import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
 import { NONE, ownerOf } from './facts/owners.ts'

@@ -16,13 +16,13 @@ const UNKNOWN_ACTIONS: Actions = { changesSettings: true, readsCursor: true }
 
 /** The settings that confine a cursor or portal to the tenants of its database. */
 export interface Reliance {
-  /** An analysis that nothing but these settings confines. */
+  /** The statement's analysis, reduced to the conditions that take their tenant from a setting. */
   readonly analyzed: AnalyzedText
   /** The value of `OpenPortals.changes` when the settings were last checked. */
   checkedAt: number
 }
 
-/** Returns the part of an analysis that settings confine, if there is one. */
+/** Reduces an analysis to its pins (the conditions that limit it to certain tenants) that read a setting, if it has any. */
 function settingsOf({ analysis, literals }: AnalyzedText): AnalyzedText | undefined {
   const pins = (analysis.targetPins ?? analysis.pins).filter(({ setting }) => setting !== undefined)
   if (pins.length === 0) return undefined
@@ -53,7 +53,8 @@ export class OpenPortals {
       this.#addCursor(reliance)
       this.#hasHeldCursor ||= actions.opensCursor === 'held'
     }
-    // Deleting an entry first makes it the newest, which the only one is already.
+    // The Map evicts its oldest entries, so a name that is bound again is deleted first, unless it is the only one. A Query
+    // destroys the unnamed portal.
     if (portal === undefined || this.#portals.size > 1) this.#portals.delete(portal ?? '')
     if (portal !== undefined) this.#portals.set(portal, { actions, reliance })
     if (this.#portals.size <= PORTALS_MAX) return

@@ -1,5 +1,7 @@
-// A statement waits for another region for as long as a move or a takeover may last. If that region is known to be down and
-// nothing will replace it, such waits only fill the application's pool, and so stop the pages of healthy regions too.
+// Limits how long a statement waits for another region. Normally it waits for the hold time (`holdMs`), which covers a move, or
+// a takeover by a standby. If that region is known to be down and nothing will replace it, such waits only fill the
+// application's connection pool, and so also stall the requests that need only healthy regions. The statement then fails
+// sooner.
 
 import { systemClock } from '@meridian/loop'
 import { refusal } from '@meridian/postgres/routing'
@@ -26,6 +28,7 @@ export function isOverdue(session: RoutedSession, view: CopyView, sinceMs: numbe
   const [waitedMs, { holdMs }] = [systemClock.nowMs() - sinceMs, upstream.options]
   if (waitedMs <= holdMs * BRIEF_SHARE) return false
   const others = destinations.owners.filter(({ address }) => address !== server.address)
+  // The state `absent` means that this database keeps no copy of some tenants. The proxy then does not count on a takeover.
   return waitedMs > holdMs || others.some(({ address }) => isDown(session, address, view.state !== 'absent'))
 }
 

@@ -1,7 +1,8 @@
-// A session without a tenant reads its region's copy, and goes to the owner while that copy is late. Neither change may make
-// a row go back to an earlier value:
+// Keeps reads monotonic. A session without a tenant reads the replicated copy in its region's database (the reading database),
+// and goes to the tenant's owner while that copy lags (is late). Neither change may make a row go back to an earlier value:
 //
-// - From the copy to the owner: the read first waits until the owner shows every commit that the copy may have shown.
+// - From the copy to the owner: the read first waits until the owner shows every commit that the copy may have shown. The copy
+//   can be ahead, because an owner shows a commit only once its synchronous standby has confirmed it.
 // - From the owner to the copy: the read's last response waits until no session can read the copy without what it has seen.
 
 import { systemClock } from '@meridian/loop'

@@ -1,5 +1,6 @@
-// Decides whether a transaction may be sent while earlier ones are not answered yet. Transactions that share a connection in
-// this way cannot be replayed in another database. So all of them must be known to need no replay, or the later one waits.
+// Decides whether a transaction may be sent while earlier ones are not answered yet. If a database refuses a write to a tenant
+// that it does not own, the proxy normally replays the transaction: it rolls back, and runs it again at the owner. That is
+// impossible for pipelined transactions. So all of them must be known to need no replay, or the later one waits.
 
 import { namedBy } from '@meridian/postgres/statements'
 import { CLIENT } from '../wire/messages.ts'
@@ -9,7 +10,7 @@ import { restOfBatch, typesOf } from './first-statement.ts'
 import { isAcceptedHere } from './harmless.ts'
 import type { RoutedSession } from './routed-session.ts'
 
-/** Matches the message types of one Query, or of a batch that executes one statement. */
+/** Matches one Query, or a batch that executes one statement: Parse, Describe, Bind, Describe, Execute, Flush (H) and Sync. */
 const ONE_STATEMENT = /^(?:Q|P?D?BD?EH?S)$/
 
 /**
@@ -24,7 +25,7 @@ export function mayBePipelined(session: RoutedSession, areEarlierAccepted: boole
   // A single statement gets its database before it runs. In a longer transaction, a later one may need another.
   const batch = restOfBatch(client.reader)
   if (!ONE_STATEMENT.test(typesOf(batch))) return false
-  // A Bind of the unnamed statement has none of its own, and runs that of the Parse before it.
+  // `statementOf` gives nothing for a Bind of the unnamed statement, so the last result is then that of the Parse before it.
   const statement = batch.flatMap((whole) => watch.statementOf(whole) ?? []).at(-1)
   const analyzed = statement?.shape.isAtomic === true ? destinations.catalog.analyze(statement, server) : undefined
   if (statement === undefined || analyzed === undefined) return false

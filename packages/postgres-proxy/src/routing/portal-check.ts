@@ -1,5 +1,7 @@
-// A cursor or portal reads a setting when it is fetched, and not when it is opened. If that setting names its tenant, the
-// tenant must still belong to the session's database then.
+// A cursor or portal reads a setting when it is fetched, and not when it is opened. If it was routed by `tenant =
+// current_setting('app.tenant')::bigint`, and that setting has changed since, it could search the wrong database. So before
+// such a FETCH or Execute, this file checks that the session's database owns the tenant that the setting names now.
+// `open-portals.ts` records which settings each cursor relies on (a `Reliance`).
 
 import { refusal } from '@meridian/postgres/routing'
 import type { Route } from '@meridian/postgres/routing'
@@ -27,7 +29,11 @@ export function currentPortal({ client: { reader } }: RoutedSession): string {
   return start === undefined ? '' : portalName(start).slice(0, NAME_BYTES)
 }
 
-/** Checks that the settings of open cursors and portals still name tenants of this database. */
+/**
+ * Checks that the settings of open cursors and portals still name tenants of this database.
+ *
+ * @param due the settings to check, or `unknowable` if the statement itself may change them while it reads a cursor
+ */
 export function recheckPortals(router: RouterView, due: Reliance[] | 'unknowable' | undefined): Admission {
   if (due === undefined || due.length === 0) return RUN
   const { destinations, server, exchange, hasFailed } = router.session
@@ -37,8 +43,10 @@ export function recheckPortals(router: RouterView, due: Reliance[] | 'unknowable
   if (due === 'unknowable' || view === undefined) return SETTING_CHANGED
   for (const reliance of hasFailed ? [] : due) {
     const analyzed = router.values.apply(reliance.analyzed, undefined)
+    // An array lists the queries for values that the proxy does not know yet. The check runs again when they are answered.
     if (Array.isArray(analyzed)) return askValues(router, analyzed)
     const { owner } = ownerOf(namedBy(analyzed, [], router.values.answers), NONE, server.address, destinations)
+    // `frozen` means that this database owns the tenant, but has paused it, as for a move.
     if (owner !== 'here' && owner !== 'frozen') return SETTING_CHANGED
     reliance.checkedAt = router.transaction.portals?.changes ?? 0
   }
@@ -53,6 +61,7 @@ export function notePortals(
 ): void {
   const narrowed = analyzed && route?.reliesOnSettings && { ...analyzed, analysis: route.reliesOnSettings }
   const portals = (narrowed ?? portal) === undefined ? transaction.portals : transaction.openPortals()
+  // ROLLBACK TO may restore earlier values of settings.
   if (shape.rewinds) portals?.noteChange()
   portals?.sent(analyzed?.analysis ?? { changesSettings: true }, narrowed, portal)
 }

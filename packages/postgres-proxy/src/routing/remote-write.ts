@@ -37,7 +37,10 @@ export class RemoteWrite {
     return mayWrite
   }
 
-  /** Notes a statement of a session that has named its tenant. It may be sent ahead, without being checked. */
+  /**
+   * Notes a statement of a session that has named its tenant. Such a statement may skip routing: during a move, the proxy can
+   * send it straight to the new owner.
+   */
   noteNamed(session: RoutedSession, prepared: Statement): void {
     const { destinations, server, upstream } = session
     const isOn = destinations.copyAt(server.address)?.view?.isOn
@@ -60,7 +63,10 @@ export class RemoteWrite {
     return (this.#mayHaveWritten || this.#writesGlobal) && isOutsideReading(session)
   }
 
-  /** Whether a commit now would probably wait for a receipt. Right after a move, the copy is about to become complete. */
+  /**
+   * Whether a commit now would probably wait for a receipt: an LSN of the owner, which the copy reports once it has applied the
+   * commit. A copy that is not complete yet counts too, because right after a move it is about to be.
+   */
   needsReceipt(session: RoutedSession): boolean {
     if (!this.#mayHaveWritten || !this.mayWait(session)) return false
     const { destinations, server } = session
@@ -68,7 +74,7 @@ export class RemoteWrite {
     return view?.isOn === true && view.state !== 'absent'
   }
 
-  /** Whether the transaction may write global rows together with a tenant, so that its commit may wait for the home. */
+  /** Whether the transaction may write both a tenant and global rows, so that its commit may wait for the owner of those. */
   get mayBeMixed(): boolean {
     return this.#mayHaveWritten && this.#writesGlobal
   }

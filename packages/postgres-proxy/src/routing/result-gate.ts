@@ -1,6 +1,7 @@
-// Closes the race between a statement and the probes that have found its tenants. Suppose that a probe finds no site `acme`,
-// and a European tenant then takes that name. The statement would see the global row, but none of that tenant's own rows.
-// So its result is held back until the probes have been repeated, which is after it has taken its snapshot.
+// Before some statements, the proxy runs probes: queries that find which tenants the statement can reach, and so where it may
+// run. This file closes the race between the two. Suppose that a probe finds no row `acme` in a global table of sites, and a
+// European tenant then takes that name. The statement would see the global row, but none of that tenant's own rows. So its
+// result is held back until the probes have been repeated, which is after it has taken its snapshot.
 
 import { SERVER } from '../wire/messages.ts'
 import type { RoutedSession } from './routed-session.ts'
@@ -29,7 +30,10 @@ export class ResultGate {
     this.#isConfirming = true
     void Promise.all(this.#due.splice(0).map((confirm) => confirm())).then((outcomes) => {
       if (outcomes.includes(false)) {
-        // A lease that a move has just recalled would still let the result pass. An era that is over does not.
+        // The permit is the transaction's right to use its database (`session/permit.ts`), and losing it aborts the
+        // transaction. But during a move, even a lost permit may let responses pass. So it is first told that the rows under
+        // the statement are no longer valid (an era that is over), which blocks them. `reads(undefined)` clears the earlier
+        // era.
         transaction.permit?.reads(undefined)
         transaction.permit?.reads({ untilMs: -Infinity, isOver: true })
         transaction.permit?.lose('the rows that lead to the tenants of a statement may have changed while it ran')

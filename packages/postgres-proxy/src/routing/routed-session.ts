@@ -1,3 +1,7 @@
+// The interface through which the code in `routing/` sees a client session, so that it need not import `session/`.
+// `SessionContext` (`session/context.ts`) implements it. A key is an encoded tenant. The home is the database that owns the
+// global tables. A replay rolls a transaction back, and sends its recorded messages to another database.
+
 import type { LockStatement } from '@meridian/postgres/statements'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
@@ -33,6 +37,7 @@ export interface RoutedSession {
   /** The connection to the session's present database. */
   readonly server: ServerConnection
   readonly client: { readonly reader: MessageReader }
+  /** Reads the client's messages for their SQL texts, and for the tenant that they name. */
   readonly watch: StatementWatch
   /** A long or costly statement is ready when a worker thread has scanned its text. */
   readonly longTexts: { isStatementReady(statement: Statement, isCostly?: boolean): boolean; context(): ScanContext }
@@ -72,6 +77,7 @@ export interface RoutedSession {
   readonly transaction: {
     readonly hasSent: boolean
     readonly globalWrite: { readonly table: string | undefined; readonly mayBeReplayed: boolean }
+    /** The transaction's right to use its database. `lose` aborts it, and `reads` makes it fail if copied rows are deleted. */
     readonly permit: { reads(era: Era | undefined): void; lose(why: string): void } | undefined
   }
   /** Runs one round trip to the database under a time limit. */

@@ -1,3 +1,7 @@
+// The two arguments that most functions in `routing/` take. Each client session has a router (`session-router.ts`), which
+// decides in which region's database each statement runs. `RouterView` is the part of it that those functions may use, and
+// `Subject` is the statement in question.
+
 import type { AnalyzedText } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 import type { CopyView } from './facts/copy-watch.ts'
@@ -25,7 +29,7 @@ export interface RouterView {
 export interface Subject {
   readonly statement: Statement
   readonly analyzed: AnalyzedText
-  /** What the polls of the statement's database have shown. Undefined before the first. */
+  /** How complete and recent the database's replica of other owners' tenants is. Undefined before the first poll. */
   readonly view: CopyView | undefined
   /** The route depends on the statement's rows. That is not so in a database that owns all tenants. */
   readonly checksRows: boolean

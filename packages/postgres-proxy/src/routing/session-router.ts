@@ -59,7 +59,10 @@ export class SessionRouter implements RouterView {
     return this.#transaction
   }
 
-  /** Whether a statement may run in a database before it is routed there. */
+  /**
+   * Whether the waiting batch may be sent to its tenant's new owner during a move, without being routed there first (see
+   * `session/replay/send-ahead.ts`). That is so if it uses only the session's own tenant, or the checks of reads are off.
+   */
   get mayGoAhead(): boolean {
     const { tenancy, destinations, server, watch, upstream, client } = this.session
     if (destinations.copyAt(server.address)?.view?.isOn === false) return true
@@ -91,6 +94,7 @@ export class SessionRouter implements RouterView {
     const { upstream, transaction, tenancy, destinations, server } = session
     const statement = this.#prepared.expand(given, session.client.reader)
     if (!session.longTexts.isStatementReady(statement)) return INCOMPLETE
+    // The session is in the right database if its transaction has a permit (the right to use it), or one could begin now.
     const isPlaced = transaction.permit !== undefined || upstream.isSettled
     if (tenancy.current === undefined) destinations.unused.usedAll()
     else if (!isPlaced || server.address !== destinations.reading.address) this.write.noteNamed(session, statement)
@@ -116,9 +120,10 @@ export class SessionRouter implements RouterView {
   }
 
   /**
-   * Notes that a statement goes to the database, or that a failing stand-in does if it is refused.
+   * Notes that a statement goes to the database.
    *
-   * @param isRepetition a replay sends the statement again
+   * @param isRefused the proxy has refused it, and sends a message that must fail in its place
+   * @param isRepetition the proxy sends the statement again, to repeat its transaction after a rollback
    */
   sent(statement: Statement, isRefused: boolean, isRepetition: boolean): void {
     const [{ session, settings }, admitted, pending] = [this, this.#admitted, this.#pending]
@@ -152,6 +157,7 @@ export class SessionRouter implements RouterView {
     const { exchange, recorder, transaction } = this.session
     this.write.noteResponse(type, detail)
     this.#prepared.noteResponse(type, exchange.isAnswered)
+    // These command tags do not show whether the statement has written, so the database is asked before the transaction leaves.
     if (type === SERVER.commandComplete && this.#writing.length > 0)
       recorder.mayHideWrite ||=
         RUNS_STATEMENTS.has(detail) || (this.#transaction.mayHaveWritten && detail.startsWith('SELECT'))

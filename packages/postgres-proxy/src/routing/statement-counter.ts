@@ -1,3 +1,7 @@
+// Collects statistics for the dry run of a move, which tells an operator which of the application's statements the move would
+// affect. Nothing here changes a route. `TransactionNeeds` says what a statement needs, given the earlier ones of its
+// transaction block, and `catalog.seen` sums that up for all sessions of the proxy.
+
 import { systemClock } from '@meridian/loop'
 import { TransactionNeeds } from '@meridian/postgres/forecast'
 import type { PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
@@ -32,6 +36,7 @@ export class StatementCounter {
     const hasTenant = tenancy.current !== undefined
     this.#enter(session)
     if (!catalog.takesSample(systemClock.nowMs())) return
+    // The call is made for its side effect: it starts to load the schema if the proxy's copy is missing or outdated.
     if (!hasTenant) isCatalogFresh(session)
     const sampled = hasTenant ? catalog.analyze(statement, server) : catalog.analyzeSample(statement, server)
     if (sampled !== undefined) return this.count(session, sampled.analysis, regional)

@@ -9,8 +9,9 @@ import type { Scan, ScanContext, ScanRequest, ScanResponse } from './scan.ts'
 
 const WORKERS_MAX = 3
 /**
- * Texts above this size leave one worker to the smaller ones. Parsing takes several hundred bytes for each character, so if such
- * a text is still as long after folding, it is parsed only while no other is.
+ * Texts above this size may not occupy all workers. Parsing takes several hundred bytes for each character. So the analyzer
+ * first folds a text, which removes repeated list items such as the rows of VALUES. If it is still as long, it is parsed only
+ * while no other such text is.
  */
 const LARGE_BYTES = 128 * 1024
 /** The parser's memory never shrinks, so a worker that has grown beyond this size ends after its scan. */
@@ -37,7 +38,7 @@ export class ScanPool {
   readonly #idle = new Set<Thread>()
   readonly #waiting = new Set<Job>()
   readonly #running = new Set<Job>()
-  /** Resolves when the large shapes that are queued so far have been parsed. */
+  /** Resolves when the queued texts that are large even after folding have been parsed. */
   #largeParses: Promise<unknown> = Promise.resolve()
   readonly #keptBytesMax: number
 
@@ -61,6 +62,7 @@ export class ScanPool {
       // The text has just been copied, and sending it copies it again. Other sessions get a whole turn of the event loop between.
       if (job.isLarge) await setImmediate().then(() => setImmediate())
       const run = (shapeCharsMax?: number): Promise<Scan> => this.#run({ ...context, sql, shapeCharsMax }, signal)
+      // `run` parses a text only if it has at most that many characters after folding. With 0, it only searches for keywords.
       const scan = await run(job.isLarge ? LARGE_BYTES : undefined).catch(() => run(0))
       if (!job.isLarge || scan.analyzed?.analysis.isUnparsed !== true) return scan
       const parsed = this.#largeParses.then(() => run()).catch(() => scan)

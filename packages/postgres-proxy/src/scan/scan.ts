@@ -14,6 +14,7 @@ export const INLINE_BYTES_MAX: number = 16 * 1024
 export interface ScanContext {
   /** The argument of `parseCatalog`, or undefined while no catalog is loaded. */
   readonly catalogJson: string | undefined
+  /** The settings that name the tenant, and the stored functions that may set them. */
   readonly keyNames: KeyNames
   readonly keyFunctions: KeyFunctions | undefined
   readonly localTables: ReadonlySet<string>
@@ -23,12 +24,17 @@ export interface ScanContext {
 
 /** What the proxy needs to know about the text of a long statement. */
 export interface Scan {
+  /** What the text does to settings, and so to the session's tenant. */
   readonly effects: SqlEffects | undefined
+  /** The text's transaction control, such as BEGIN or SAVEPOINT. */
   readonly shape: SqlShape
   readonly ending: Ending | undefined
+  /** A phrase such as `uses NOTIFY`, if the text uses something that each region's database has for itself. */
   readonly localUse: string | undefined
   readonly isAboutTypes: boolean
+  /** The text may create session state that cannot move to another database, such as a temporary table. */
   readonly makesObstacle: boolean
+  /** The text has a word that suggests a lock, LISTEN or NOTIFY, which may need the database that owns the global tables. */
   readonly hasWordOfHome: boolean
   /** The names in the text's PREPARE statements. */
   readonly prepares: readonly string[]
@@ -49,7 +55,10 @@ export interface ScannedText extends Scan {
 export interface ScanRequest extends ScanContext {
   /** The SQL text, with one character for each byte. */
   readonly sql: string
-  /** A text whose folded shape is longer is judged only by its words. Undefined stands for the analyzer's own limit. */
+  /**
+   * A text that is longer than this without its literals and repeated list items is not parsed, but judged only by its words.
+   * Undefined stands for the analyzer's own limit.
+   */
   readonly shapeCharsMax: number | undefined
 }
 

@@ -1,5 +1,7 @@
 // The program of a worker thread that reads long SQL texts for the proxy's routing, so that they do not stall other
 // sessions. It answers each `ScanRequest` with a `ScanResponse`, using the same functions that read short texts.
+//
+// `scan-pool.ts` starts the workers, and `scan.ts` explains the fields of both messages.
 
 import { parentPort } from 'node:worker_threads'
 import { Analyzer, MAY_NEED_HOME, parseCatalog } from '@meridian/postgres/statements'
@@ -18,6 +20,7 @@ let analyzer: Analyzer | undefined
 
 function scan(request: ScanRequest): Scan {
   const { sql, catalogJson, hasStandardStrings } = request
+  // The pool sends the catalog (the database's schema) only when this worker does not have it yet.
   if (catalogJson !== undefined) analyzer = new Analyzer(parseCatalog(catalogJson))
   const hasBackslashes = (): boolean => !hasStandardStrings
   return {

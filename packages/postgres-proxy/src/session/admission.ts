@@ -1,3 +1,7 @@
+// The session's entry point for the verdict on a statement: `requests.ts` calls it, and carries the verdict out. It asks the
+// session's advisory locks first, and then its router. Of the files with similar names, `routing/admit.ts` computes the
+// router's verdict, and `routing/admission.ts` defines the type `Admission`.
+
 import type { Admission } from '../routing/admission.ts'
 import type { Statement } from '../sql/statements.ts'
 import type { SessionContext } from './context.ts'

@@ -54,12 +54,14 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
     reader.pass(undefined)
     return true
   }
-  // The proxy refuses a statement by sending one that must fail. The database's error for that is replaced by the real
-  // reason.
+  // The proxy refuses a statement by sending a stand-in, a message that must fail. The database's error for that is replaced by
+  // the real reason.
   const ofStandIn = isError ? session.refusals.errorFor(reader) : undefined
   let replacement = isError ? (ofStandIn ?? rejectionError(reader)) : translated
+  // If the proxy could not pass on a commit's global rows (`mixed-commit.ts`), the client gets that reason for the failure.
   const unsent = isError ? session.transaction.globalWrite.reasonFor(detail) : undefined
   if (unsent !== undefined) replacement ??= errorResponse('ERROR', unsent)
+  // After a move, `currval` fails because its value stayed in the former database. `lostId` makes the error say so.
   if (isError && session.hasMoved) replacement ??= lostId(reader, detail)
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)
@@ -165,6 +167,7 @@ function onRefusal(
   if (!isForClient || session.phase.name !== 'passing') return undefined
   const { reader } = session.server.peer
   const error = reader.peek(reader.size)
+  // The home cannot take the write just now, as during its move. The transaction waits for it, and is replayed where it is.
   if (error !== undefined && mayAwaitHome(session)) {
     const own = destinations.routedKey(upstream.key)
     session.enter({ name: 'rerouting', reroute: { key: own, isGlobal: false, awaitsHome: true, error } })

@@ -1,6 +1,10 @@
 // Queries with which a session waits for logical replication, so that a client does not miss its own write in another
 // region. For example, a user who was just inserted into a global table (which every region copies) must be visible to the
 // next request, wherever that runs.
+//
+// The home is the database that owns the global tables. A reader is another region's database that follows it, and the near one
+// is that of this proxy's region. A receipt is an LSN of the writer, which a reader reports once it has applied everything
+// before it. A node name identifies a database's agent. The first column of most queries labels their rows.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
@@ -17,7 +21,10 @@ import { stateQuestion } from './session-state.ts'
 
 const ASK = statement('select meridian.ask_readers()', [])
 const NEAR_RECEIPT = statement(`select 'near receipt', * from meridian.ask_receipt()`, [])
-/** Under an older snapshot, the heartbeats of a slow region would seem to have stopped. */
+/**
+ * Waits for all readers, but only under READ COMMITTED. In one fixed snapshot, the heartbeat rows of a slow region would seem
+ * to have stopped.
+ */
 const AWAIT_ALL = statement(
   `select 'awaited', meridian.await_readers() where pg_catalog.current_setting('transaction_isolation') operator(pg_catalog.=) 'read committed'`,
   [],
@@ -43,8 +50,9 @@ export const NOT_EVERYWHERE: Buffer = errorResponse(
 /**
  * Waits until the standby with this node name has applied all that the database has committed. False if it is too slow.
  *
- * A mixed transaction that leaves the home need not wait until its owner has copied the global rows again, which may take
- * long. It is then like one that began at the owner: the replay must get the same responses, and the home checks each old row.
+ * It also returns true if that standby is copying the global rows anew, which may take long. A transaction that leaves the home
+ * to write a tenant there is then like one that began at that owner: when the proxy runs it again, it must get the same
+ * responses, and the home checks each old row at the commit.
  */
 async function awaitReader(server: ServerConnection, signal: AbortSignal, node = ''): Promise<boolean> {
   const begin = beginOwn(server)

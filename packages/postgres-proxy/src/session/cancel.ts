@@ -6,6 +6,9 @@
 // - The next statement that the client has no response to is refused instead of being sent, also in a replay.
 // - A hold (the wait for the tenant's database) that does not end soon is interrupted, and the proxy itself fails the
 // transaction.
+//
+// A replay runs a rolled-back transaction again in another database. A stand-in is a message that must fail, which the proxy
+// sends in place of one that it refuses. In this file, to forward a request means to send it to the session's database.
 
 import { systemClock } from '@meridian/loop'
 import { CLIENT, FAILED, IDLE, messagesOf } from '../wire/messages.ts'

@@ -2,6 +2,9 @@
 // region that lacks the write. So the last responses are held back until replication has caught up. A transaction can also
 // end at a routing boundary, without the database becoming idle: at COMMIT AND CHAIN, or at a COMMIT in the middle of an
 // extended-query batch.
+//
+// `session.ts` calls `holdCommit` before it writes those responses, and `finish` afterwards. The home is the database that owns
+// the global tables. A permit is a transaction's right to use its database.
 
 import { statement } from '../server-connection.ts'
 import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
@@ -85,6 +88,8 @@ async function closeBoundary(session: SessionContext, isChained: boolean): Promi
 /**
  * Waits until the other regions have this commit's rows of global tables, so that the application reads its own write
  * everywhere.
+ *
+ * @param requests the ids of the commits that have sent global rows to the home (`mixed-commit.ts`). Empty at the home itself
  */
 async function awaitGlobalRows(session: SessionContext, requests: readonly string[]): Promise<void> {
   for (const id of requests) if (!(await awaitHome(session, id))) warn(session, NOT_EVERYWHERE)

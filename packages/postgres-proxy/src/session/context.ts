@@ -50,19 +50,26 @@ export interface ContextEvents extends PermitEvents {
 export class SessionContext implements RoutedSession {
   readonly client: Peer
   readonly destinations: Destinations
+  /** The connection to the present database, and the means to move the session to another. */
   readonly upstream: Upstream
   readonly meter: SessionMeter | undefined
   readonly events: ContextEvents
+  /** The tenants of the session and of its transaction. */
   readonly tenancy: Tenancy
+  /** Reads the client's messages for their SQL texts, and for the tenant that they name. */
   readonly watch: StatementWatch
   readonly replayStatistics: ReplayStatistics
+  /** Which messages the database has not answered yet, and its transaction status. */
   readonly exchange = new Exchange()
+  /** Records the transaction for a replay, in which the proxy rolls it back and runs it again in another database. */
   readonly recorder = new Recorder()
+  /** Messages that wait until a later one shows the tenant, such as a Parse before its Bind. */
   readonly prelude = new Prelude()
   readonly refusals = new Refusals()
   readonly router: SessionRouter = new SessionRouter(this)
   readonly locks: SessionLocks = new SessionLocks(this)
   readonly longTexts: LongTexts = new LongTexts(this)
+  /** Asks for the LSN of a commit in another region, so that the response can wait until this region has applied it. */
   readonly receipt: EarlyReceipt = new EarlyReceipt(this)
   readonly toServer = new Outbox()
   readonly toClient = new Outbox()
@@ -335,7 +342,12 @@ export class SessionContext implements RoutedSession {
     return this.upstream.steps(this.ended.signal)(call)
   }
 
-  /** Waits, and moves the session if necessary, until it is in the database that owns its tenant. */
+  /**
+   * Waits, and moves the session if necessary, until it is in the database that owns `upstream.key`. Every change of the
+   * database goes through here.
+   *
+   * @param ahead may send the waiting batch to a new owner just before that takes writes: see `replay/send-ahead.ts`
+   */
   settle(ahead?: Ahead): Promise<void> {
     return this.upstream.settle(
       this.watch,

@@ -1,3 +1,7 @@
+// Counts the statements that Meridian refuses for good, so that `meridian status` can show an operator what the application
+// cannot do. Such an error comes from the proxy, or from the fence: the triggers in a database that refuse writes to tenants
+// that it does not own. Both begin their messages with `meridian: `.
+
 import { shownText } from '@meridian/postgres/forecast'
 import { REFUSALS } from '@meridian/postgres/routing'
 import { replayPrefixOf } from '@meridian/postgres/statements'
@@ -32,6 +36,7 @@ export function countRefusal(
   if (!PERMANENT.has(code) || !message.startsWith(PREFIX)) return
   // A statement that exceeds a limit has been replaced before it was read.
   const analyzed = statement && code !== SQLSTATE.limitExceeded ? catalog.analyze(statement, server) : undefined
+  // The shape is the text without its literals. Its prefix, if any, is a SET LOCAL that the proxy itself has added.
   const { shape = '' } = analyzed?.analysis ?? {}
   catalog.seen.refused.note({
     text: shownText(shape.slice(replayPrefixOf(shape).length)),

@@ -5,6 +5,9 @@
 //
 // The question has neither BEGIN nor COMMIT, so it can neither end a transaction of the client nor leave one open. If it
 // fails, as under a very short `statement_timeout`, the session asks again after the commit.
+//
+// The question is the proxy's query for that LSN, and a batch is what is sent up to a Sync. The reading database is the one in
+// which this region's sessions without a tenant run, and the home is the one that owns the global tables.
 
 import { COPY_LEASE } from '@meridian/postgres'
 import { RECEIPT } from '../routing/facts/receipts.ts'
@@ -19,7 +22,7 @@ import type { SessionContext } from './context.ts'
 import { timeoutsOf } from './own-queries.ts'
 import { stateQuestionWithoutBlock } from './session-state.ts'
 
-/** Unlike the other timeouts, `transaction_timeout` would end the session. */
+/** Asks for a receipt with `transaction_timeout` switched off. Unlike the other timeouts, that one would end the session. */
 const RECEIPT_WITHOUT_TIMEOUT = statement(
   `select receipt.* from pg_catalog.set_config('transaction_timeout', '0', true), (${COPY_LEASE.receiptSql}) receipt`,
   [],
@@ -55,7 +58,7 @@ export class EarlyReceipt {
     const { reader } = client
     this.#results = this.#global = undefined
     const needsNothing = server.address === destinations.reading.address && transaction.globalWrite.table === undefined
-    // The statements of a batch that was sent ahead have not been read one by one.
+    // In the phase `ahead`, a whole batch went to a tenant's new owner at once, so its statements were not read one by one.
     if (reader.type !== CLIENT.parse && (needsNothing || phase.name === 'ahead')) {
       this.#blocks.skip()
       this.#commits = false

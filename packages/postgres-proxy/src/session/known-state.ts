@@ -1,6 +1,7 @@
-// A session without a tenant goes to another region for each write there, and comes back. Reading and restoring its settings
-// and prepared statements on both ways would cost about a hundred statements, and a round trip. So the proxy remembers the
-// state that it has last carried, for as long as every message of the client is proven to leave that state unchanged.
+// A session without a tenant goes to another region for each write there, and comes back. Its state (settings and prepared
+// statements) must follow it. Reading and restoring that on both ways would cost about a hundred statements, and a round trip.
+// So the proxy remembers the state that it has last restored, in `upstream.known`. This file checks each message, and forgets
+// that state unless the message is proven to leave it unchanged.
 
 import { systemClock } from '@meridian/loop'
 import { FIRST_USER_OID } from '../oids/type-lists.ts'
@@ -19,7 +20,7 @@ const MAY_SHOW_TYPES = /pg_type|regtype|pg_attribute|pg_enum|pg_range|pg_proc/i
 /** The state that a session has in its present database. */
 export interface KnownState {
   readonly state: SessionState
-  /** The catalog by which the session's statements were analyzed. */
+  /** The proxy's copy of the schema, by which the session's statements were analyzed. */
   readonly catalogJson: string | undefined
   /** Whether a statement has run since the last DISCARD SEQUENCES, so that `currval()` may have a value. */
   mayHaveIds: boolean
@@ -31,6 +32,7 @@ export function hasSameSchema(known: KnownState, address: string, { destinations
   if (known.catalogJson !== catalog.json || !typeLists.isCurrent(address)) return false
   const { address: reading = address } = destinations.reading
   const fingerprint = destinations.watch(reading, login).copy.fingerprint(systemClock.nowMs())
+  // The fingerprint changes with the schema. It proves nothing if it was read before a session last changed a function.
   if (fingerprint === undefined || fingerprint.atMs < catalog.doubtedAtMs) return false
   return catalog.isFresh(fingerprint, reading, login)
 }

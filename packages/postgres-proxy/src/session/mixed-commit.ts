@@ -1,7 +1,8 @@
-// The proxy's part in a mixed transaction, which writes global rows in another database than the home, because it also
-// writes a tenant there. At its commit, that database sends the global rows as a request, in notices, and waits. Nobody else
-// can see uncommitted rows, so the proxy stores the request on another connection. The database's agent then runs a
-// two-phase commit with the home. The proxy decides nothing, so it may die at any point.
+// The proxy's part in a mixed transaction, which writes both a tenant and global rows. It runs at the tenant's owner, although
+// another database, the home, owns the global tables. At the commit, the owner sends the global rows to the proxy as a request,
+// in notices, and waits. Nobody else can see uncommitted rows, so the proxy stores the request in that database on another
+// connection. The database's agent then runs a two-phase commit with the home. The proxy decides nothing, so it may die at any
+// point. `postgres/src/stored/mixed/protocol.ts` has all steps.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE, MIXED } from '@meridian/postgres'
@@ -24,7 +25,7 @@ const IS_PIPELINED: MixedRefusal = {
   hint: 'Run the transaction again.',
 }
 
-/** Passes the request on. If that fails, the commit fails with the reason. */
+/** Stores the request for the agent. If that fails, the commit fails with the reason. */
 export function submit(session: SessionContext, request: MixedRequest): void {
   const { destinations, server, upstream } = session
   const refusal = request.isVisible ? refusalOf(session) : undefined
@@ -33,7 +34,7 @@ export function submit(session: SessionContext, request: MixedRequest): void {
     session.step((signal) =>
       destinations.commitConnections.ask(server.address, upstream.options.login, [query], signal),
     )
-  // An idle connection may have broken unnoticed.
+  // The request is sent a second time after a failure, because an idle connection may have broken unnoticed.
   void send().catch((first: unknown) =>
     send().catch((error: unknown) => failCommit(session, request.id, error, [first, error].every(isRefusal))),
   )
@@ -41,7 +42,11 @@ export function submit(session: SessionContext, request: MixedRequest): void {
 
 const isRefusal = (error: unknown): boolean => error instanceof SqlError
 
-/** @param isCertain the database cannot have stored the request. Otherwise the commit may still succeed, and is left to wait */
+/**
+ * Reports why a request could not be stored, and cancels the commit that waits for it if that is safe.
+ *
+ * @param isCertain the database cannot have stored the request. Otherwise the commit may still succeed, and is left to wait
+ */
 async function failCommit(session: SessionContext, id: string, error: unknown, isCertain: boolean): Promise<void> {
   const { server, transaction, events } = session
   const reason = new SqlError(
@@ -87,7 +92,8 @@ export function asksForReplay(session: SessionContext): boolean {
   const { globalWrite } = session.transaction
   if (!globalWrite.mayBeReplayed || globalWrite.replayValue !== undefined || session.hasFailed) return false
   const ask = async (): Promise<void> => {
-    // In this form, a database that lacks the function answers NULL.
+    // `lookUpSql` runs the query indirectly, so a database that lacks the function answers NULL instead of failing. `tenantIn`
+    // only decodes the result, which is no tenant here.
     const queries = lookUpList([MIXED.replayValueSql])
     const [row] = await session.step((signal) => session.server.peek(COPY_LEASE.lookUpSql, [queries], signal))
     globalWrite.noteReplayValue(tenantIn(row))

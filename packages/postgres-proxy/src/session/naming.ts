@@ -1,7 +1,11 @@
-// A statement has to run at the owner of the tenant that its settings name, or row-level security shows it a stale copy.
-// After `BEGIN; SET app.tenant_id = 42`, the transaction belongs to tenant 42, but the session does so only if it commits.
-// So inside a transaction, SET counts as SET LOCAL. The proxy asks the database for the settings whenever the change may
-// have been undone or made permanent: after ROLLBACK TO, and at the end of the transaction.
+// Follows a client that names its tenant, as by `SET meridian.key = 42`. A statement has to run at the owner of the tenant that
+// its settings name, or row-level security shows it a stale copy. This file changes only the key (the encoded tenant) by which
+// the session is routed. The move itself is made by `mayBegin` in `requests.ts`, or, if the transaction has begun, by a replay
+// (`replay/relocation.ts`), which rolls it back and runs it again at the owner.
+//
+// After `BEGIN; SET app.tenant_id = 42`, the transaction belongs to tenant 42, but the session does so only if it commits. So
+// inside a transaction, SET counts as SET LOCAL. The proxy asks the database for the settings whenever the change may have been
+// undone or made permanent: after ROLLBACK TO, and at the end of the transaction.
 
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -18,7 +22,7 @@ import { namedTooLate } from './tenancy.ts'
 /** What a change of the tenant applies to, as far as the route is concerned. */
 export type Scope = 'session' | 'transaction'
 
-/** Whether the current message is sent for the second time. The transaction is then placed by its last tenant already. */
+/** Whether a replay is sending the current message again. The transaction is then at the owner of its last tenant already. */
 export const isRepeated = ({ phase }: SessionContext): boolean => phase.name === 'replaying' && phase.replay.isRepeating
 
 /**
@@ -107,10 +111,17 @@ function tenantUnreadable(error: unknown): never {
 }
 
 /**
- * Lets the transaction of the current message run at the owner of `key`.
+ * Routes the transaction of the current message by `key`. This opens no connection. If no transaction runs yet, it only changes
+ * the key, and `mayBegin` in `requests.ts` moves the session afterwards. If one runs in another database than the key's owner,
+ * it starts a replay with `relocate`, which moves the session.
  *
- * @returns `there`: the message may go on. `failed`: it may, because the database will not run it. `waits`: ask again. `stuck`: the
- *   transaction cannot leave its database
+ * @param reason `named` if the client has chosen the tenant. With any other reason, the proxy leads the transaction away
+ *   unasked
+ * @returns one of:
+ * - `there`: the key is changed, and the caller goes on with the message. The session may still be in its former database.
+ * - `failed`: nothing is changed, but the caller goes on too, because the transaction has failed and will run nothing.
+ * - `waits`: responses are outstanding, or a replay or a rollback has begun. The message is handled again afterwards.
+ * - `stuck`: the transaction cannot leave its database, for example because it has written there.
  */
 export function leadTo(
   session: SessionContext,
@@ -123,7 +134,8 @@ export function leadTo(
   const isHere = typeof found !== 'string' && found.clientAddress === session.server.address
   if (!(isHere && exchange.isRunningBatch) && !session.isAnswered()) return 'waits'
   if (session.hasFailed) return 'failed'
-  // Try the new route. It needs no replay if no transaction runs yet, or if this database serves the key too (`isSettled`).
+  // Try the new key. No replay is needed if no transaction runs yet, or if this database serves the key too (`isSettled`). A
+  // permit, the right of a running transaction to use its database, holds for one key, so the old one ends.
   const before = tenancy.route
   tenancy.divert(key)
   if (permit === undefined || upstream.isSettled || exchange.isIdle) {

@@ -24,12 +24,13 @@ export interface PermitEvents {
 }
 
 /**
- * The right of a running transaction to use its database. Without this check, a transaction whose tenant has moved to
- * another region would go on reading stale rows. The session asks before it forwards a statement or a response.
+ * The right of a running transaction to use its database. Without this check, a transaction whose tenant has moved to another
+ * region would go on reading stale rows. The session asks before it passes a statement or a response on.
  *
- * The permit rests on a read lease, the database's short-lived promise that it still owns the tenant. When that lapses, the
- * transaction waits, and takes the next lease if no other database has owned the tenant in between. Otherwise the permit is
- * lost.
+ * The permit rests on a read lease, the database's short-lived promise that it still owns the tenant, which the proxy renews by
+ * polling (`fence-watch.ts`). When that lapses, the transaction waits, and takes the next lease if no other database has owned
+ * the tenant in between. Otherwise the permit is lost, and the transaction is rolled back. It is also lost if the database
+ * purges (deletes) its copy of other owners' rows while a statement may be reading them.
  */
 export class Permit implements Running {
   readonly server: ServerConnection
@@ -37,7 +38,9 @@ export class Permit implements Running {
   readonly #options: PermitOptions
   readonly #events: PermitEvents
   #lease: ReadLease
-  /** The period in which the database purges no copied rows. Set while a response is due that may rest on other tenants' rows. */
+  /**
+   * The era: a period without a purge, which each poll extends. Set while a statement that may read copied rows is unanswered.
+   */
   #era: Era | undefined
   #lapsedAtMs: number | undefined
   #timer: NodeJS.Timeout | undefined
@@ -58,6 +61,7 @@ export class Permit implements Running {
     this.#era = era && (this.#era ?? era)
   }
 
+  /** Whether a statement may go to the database. If not, `onResume` or `onLoss` follows, unless the permit has ended. */
   maySend(): boolean {
     return (!this.#hasEnded && isValid(this.#lease)) || this.#wait()
   }

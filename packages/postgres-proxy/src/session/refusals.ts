@@ -4,6 +4,7 @@ import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, errorResponse, Fields, HEADER_BYTES, int16, message } from '../wire/messages.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 
+/** A stand-in uses its mark as a syntax error, or as the name of a missing column, statement or portal. The error quotes it. */
 const MARK = /meridian_refuses_(\d+)/
 /** The database's error about a mark is far shorter, bytes. */
 const ERROR_BYTES_MAX = 1024
@@ -74,7 +75,8 @@ export class Refusals {
     const parse = type === CLIENT.parse ? reader.peek(size) : undefined
     if (parse !== undefined) return message(type, new Fields(parse).string(), mark, int16(0))
     if (type !== CLIENT.query) return message(type, '', mark, int16(0), int16(0), int16(0))
-    // A replay expects the responses to the settings that it has put before the Query, so those must still run.
+    // When the proxy runs a transaction again in another database, it may put SET LOCAL commands before the Query. It expects
+    // their responses, so they must still run.
     const setting = replayPrefixOf(reader.peek(size)?.toString('latin1', HEADER_BYTES) ?? '')
     if (begins) return message(type, `${setting}begin; select ${mark}`)
     return message(type, setting === '' ? mark : `${setting}select ${mark}`)

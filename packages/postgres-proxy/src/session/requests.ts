@@ -1,10 +1,11 @@
-// Handles each message of a client: finds the tenant that it names, decides whether and where it may run, moves the session
-// there, and forwards it. A handler returns false if the message has to wait, and is called again with the same message
-// later.
+// Handles each message of a client: finds the tenant that it names, decides whether and where it may run (`judge`), moves the
+// session there (`mayBegin`), and sends it. A handler returns false if the message has to wait, and is called again with the
+// same message later. `session.aside` runs work of the proxy while the client waits, and causes that next call when it is done.
 //
 // A batch is what a client sends up to a Sync, or one Query. The prelude buffers messages until the tenant is known, and a
 // plain BEGIN may be answered by the proxy for the same reason. The permit is a transaction's right to use its database. The
-// fence is a database's check of tenant ownership; when it refuses a write, the transaction is replayed at the owner.
+// fence is a database's check of tenant ownership; when it refuses a write, the transaction is replayed: rolled back, and run
+// again at the owner. A key is an encoded tenant, and a message's meaning is what it does to the tenant.
 
 import { LinkedAbort, systemClock } from '@meridian/loop'
 import { LoginRefused } from '../login/refusals.ts'
@@ -34,7 +35,7 @@ import type { TenantChange } from './routing-boundaries.ts'
 import { admissionOfUnclear } from './unclear-tenant.ts'
 import { refusalAway } from './visit.ts'
 
-/** For each type of message of a client: 1 if it needs the right database, 0 if any does. */
+/** For each type of message of a client: 1 if it needs the right database, 0 if any does, and -1 if the type is invalid. */
 const NEEDS_OWNER = new Int8Array(256).fill(-1)
 for (const name of ['bind', 'close', 'describe', 'execute', 'functionCall', 'parse', 'query'] as const)
   NEEDS_OWNER[CLIENT[name]] = 1
@@ -222,12 +223,21 @@ function closeBoundary(session: SessionContext): boolean {
 const mayBeNext = ({ exchange, transaction: { boundaries, hasSent } }: SessionContext): boolean =>
   hasSent && (exchange.status !== IN_TRANSACTION || boundaries.hasEnding)
 
-/** Carries the admission out. @returns undefined if the statement may run, or the error with which it fails */
+/**
+ * Gets the verdict on a statement (its admission) from `admission.ts`, and acts on it. For the verdict `route`, `leadTo` in
+ * `naming.ts` changes the transaction's key, or starts a replay. So undefined does not mean that the session is in the right
+ * database: the caller's next step, `mayBegin`, moves it if necessary, and the statement is then judged again there.
+ *
+ * @param statement undefined for an Execute
+ * @returns undefined if the caller may go on, `waits` if the message is to be handled again later, `incomplete` if more of it
+ *   must arrive or be scanned, or the error with which it fails
+ */
 function judge(
   session: SessionContext,
   statement: Statement | undefined,
   meaning: Meaning,
 ): SqlError | 'waits' | 'incomplete' | undefined {
+  // After an error, the database ignores all messages up to the next Sync, so they need no verdict.
   if (session.exchange.isSkipping) return undefined
   if (session.refusals.due !== undefined) return session.refusals.due
   const ofTenant = meaning === 'unclear' ? admissionOfUnclear(session) : RUN
@@ -344,7 +354,9 @@ function deferBegin(session: SessionContext, begun: Recording): true {
 }
 
 /**
- * Whether a batch may go to the present database. If not, this starts the wait or the move that will let it go.
+ * Whether a batch may go to the present database. If not, and the session is idle, this is where it moves: `session.settle`
+ * (`context.ts`) calls `Upstream.settle` (`upstream.ts`), which waits for the owner of the present key, connects there, and
+ * restores the session's state. The result is false meanwhile, and the same message is handled again afterwards.
  *
  * @param meaning what the batch's first message means for the route
  * @param maySendAhead that message may be sent ahead to a new owner without a further check
@@ -354,7 +366,8 @@ function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boole
   const isReplayed =
     phase.name === 'replaying' &&
     (!session.transaction.hasSent || (phase.replay.isBlock && !session.transaction.boundaries.hasEnding))
-  // The next transaction belongs in another database, unless it names this tenant too.
+  // The previous transaction had a key of its own (`isDiverted`). If this batch begins the next one, it may belong in another
+  // database, unless it names a tenant for itself too. `isSettled` below means that the present database serves the key now.
   const mayLeave =
     tenancy.isDiverted && !isReplayed && mayBeNext(session) && (tenancy.isVisiting || !namesTenant(session, meaning))
   const isTenantKnown =

@@ -33,9 +33,12 @@ export interface SessionEvents {
 }
 
 /**
- * Passes messages between a client and the database of its tenant, while that database owns the tenant. This class moves the
- * bytes. `phase.ts` has the phases, and `requests.ts` and `answers.ts` decide about each message. The proxy creates one for
- * each client after its login.
+ * Passes messages between a client and the database of its tenant, while that database owns the tenant. The proxy creates one
+ * for each client after its login. This class moves the bytes, and `requests.ts` and `answers.ts` decide about each message.
+ *
+ * The session is in one phase at a time (`phase.ts`). It is normally `passing`. In `begun`, the proxy has answered a BEGIN
+ * itself. In `replaying`, a rolled-back transaction runs again in another database. The client waits in `aside` for work of the
+ * proxy, in `committed` for replication, and in `ahead` for a batch that waits at its tenant's new owner.
  */
 export class Session {
   readonly #context: SessionContext
@@ -83,6 +86,7 @@ export class Session {
   review(): Promise<void> | undefined {
     const context = this.#context
     if (context.hasEnded) return undefined
+    // The call is made for its side effect: it starts to load the schema again if the proxy's copy is outdated.
     isCatalogFresh(context)
     context.locks.held.review()
     if (isBusy(context.phase) || !context.isIdle || !context.upstream.isLeftBehind) return leaveFormerHome(context)
@@ -251,6 +255,8 @@ export class Session {
     if (context.phase.name === 'passing' && context.transaction.hasSent && context.isQuiet) holdCommit(context)
     this.#noteWait()
     const { exchange, transaction } = context
+    // A notice that is only for the proxy has made the database send the first results of a batch. They wait for the rest,
+    // because a transaction whose client has a part of a response cannot be replayed.
     const isEarly =
       transaction.globalWrite.isFlushEarly && !exchange.isAnswered && !exchange.hasLaterStatement && !exchange.isInBatch
     if (!holdsResponsesBack(context.phase) && !isEarly && !toClient.isEmpty) {
@@ -292,7 +298,7 @@ function lastError(error: unknown, phase: string): SqlError {
   return error instanceof SqlError ? error : new SqlError(SQLSTATE.internal, 'the proxy has failed; see its log')
 }
 
-/** Replaces 08007 if the client's statements cannot have committed a change. */
+/** Replaces 08007 (the outcome is unknown) by a plain loss of the connection if no statement can have committed a change. */
 function unlessHarmless({ transaction, exchange, destinations, server }: SessionContext, error: SqlError): SqlError {
   if (error.code !== SQLSTATE.outcomeUnknown) return error
   const analyze = (statement: Statement) => destinations.catalog.analyze(statement, server)?.analysis

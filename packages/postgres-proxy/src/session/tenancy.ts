@@ -10,9 +10,11 @@ import type { Upstream } from './upstream.ts'
 
 /**
  * Tracks the tenant of a session (from its login, or `SET meridian.key`) and that of its transaction (from `SET LOCAL` or a
- * comment). A key is an encoded tenant. This class keeps `upstream.key`, which chooses the session's database, up to date. A
- * transaction is diverted if it is routed by a key of its own, and visiting if the proxy has led it to another database
- * unasked.
+ * comment). A key is an encoded tenant. This class keeps `upstream.key`, which chooses the session's database, up to date. It
+ * never moves the session itself.
+ *
+ * A transaction is diverted if it is routed by a key of its own. It is visiting if the proxy has led it to another database
+ * unasked, as when a session without a tenant updates a row that another region owns.
  */
 export class Tenancy {
   /** The session's tenant. */

@@ -32,7 +32,7 @@ export class Transaction {
     return this.#hasSent
   }
 
-  /** `holdCommit` has run for this transaction, and must not delay its response again. */
+  /** `holdCommit` in `commit.ts`, which makes a commit's response wait for replication, has run, and must not do so again. */
   get isCommitHandled(): boolean {
     return this.#isCommitHandled
   }
@@ -42,7 +42,7 @@ export class Transaction {
     return this.#reportedTenant
   }
 
-  /** Replaces the permit. One that was forgotten without its end would keep its read lease in use, and so delay moves. */
+  /** Replaces the permit. The old one must be ended, because a move of its tenant would otherwise wait for it. */
   admit(permit: Permit): void {
     this.#permit?.end()
     this.#permit = permit
@@ -75,7 +75,10 @@ export class Transaction {
     this.boundaries.clear()
   }
 
-  /** Drops the work that was due, because the proxy is rolling the transaction back. The permit still judges the last responses. */
+  /**
+   * Drops the work that was due, because the proxy is rolling the transaction back. The permit stays, because it still decides
+   * whether the last responses may go to the client.
+   */
   beginAbort(): void {
     this.globalWrite.forget()
     this.boundaries.close()

@@ -1,3 +1,6 @@
+// The proxy routes a statement by the tenant in the session's settings. If a text changes that setting in a way that the proxy
+// cannot read, it normally asks the database afterwards. This file handles the texts for which that would be too late.
+
 import { systemClock } from '@meridian/loop'
 import { refusal } from '@meridian/postgres/routing'
 import { RUN } from '../routing/admission.ts'
@@ -17,6 +20,7 @@ export function admissionOfUnclear({ destinations, upstream, server, transaction
   // The statement is judged again when the session has reached its database.
   if (transaction.permit === undefined && !upstream.isSettled) return RUN
   const { login, holdMs } = upstream.options
+  // `copy` polls which tenants the database owns, and how recent its replica of the others is.
   const { copy } = destinations.watch(server.address, login)
   if (copy.ownsAll) return RUN
   // The last poll of the database may be stale, so the statement is refused only after a new one, or at the time limit.

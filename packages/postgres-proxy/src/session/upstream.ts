@@ -125,7 +125,10 @@ export class Upstream {
     this.#settledAt = -1
   }
 
-  /** True if a transaction may begin in `server`. */
+  /**
+   * True if a transaction may begin in `server`: that database owns the key, no move has frozen it, and the read lease is
+   * valid.
+   */
   get isSettled(): boolean {
     const { destinations } = this.#options
     const last = this.#settled?.lease
@@ -259,7 +262,7 @@ export class Upstream {
     return this.known !== undefined && hasSameSchema(this.known, this.server.address, this.#options)
   }
 
-  /** Caches the result of `stateQuestion` for the next move, until `forgetState`. */
+  /** Caches the result of `stateQuestion` (`session-state.ts`), the query for the session's state, until `forgetState`. */
   noteState(rows: readonly Row[]): void {
     this.#stateRows = rows
   }
@@ -294,11 +297,11 @@ export class Upstream {
     return { why: 'its range is frozen', pauseMs: this.#options.holdMs }
   }
 
-  /** Connects, and restores the state there. */
+  /** Moves the session: connects to `address`, restores the session's state there, and makes that connection `server`. */
   async #moveTo(settling: SettleState, address: string, step: Step): Promise<void> {
     const { watch } = settling
     const opening = this.#connect(address, step)
-    // The connection is awaited only if the state can move.
+    // The login runs while the state is read. If that reading fails, nobody awaits the login, so its rejection is handled here.
     opening.catch(() => {})
     const giveUp = (error: unknown): never => {
       opening.then(({ server }) => server.close(), ignore)
@@ -351,7 +354,7 @@ export class Upstream {
     if (ahead === undefined || mayReturn || this.isSettled || fence.failure !== undefined) return false
     if (this.server.hasBackgroundRequest) return false
     const { destinations, holdMs } = this.#options
-    // The response needs a read lease, so that must not come a round trip later.
+    // The batch's response may pass only under a read lease. Polling meanwhile keeps that lease from coming a round trip later.
     using _ = setInterval(() => fence.poll(key), FENCE_EVERY_MS)
     const wait = fenceWait(this.server, destinations.keyspace.keyType, key, token, holdMs)
     return await ahead(wait, (events) => this.#permitAhead(key, token, events))

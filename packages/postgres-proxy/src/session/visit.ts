@@ -10,6 +10,7 @@ import type { SessionContext } from './context.ts'
 // Only SQL texts are read here. At the commit, `meridian.check_relocated` in the database checks what functions, views and
 // triggers have done.
 
+/** Returns the error for using something that each database has for itself. @param use a phrase such as `uses NOTIFY` */
 export const usesLocal = (use: string): SqlError => refusalError(refusal('regional-use-elsewhere', { use }))
 
 /** Returns the error for a statement that must not run where its transaction is, or undefined if it may. */
@@ -21,6 +22,7 @@ export function refusalAway(
   if (!tenancy.isDiverted) return undefined
   const hasLeftOwner = (): boolean => tenancy.hasChangedOwner || tenancy.isAwayFrom(tenancy.key)
   if (statement.shape.afterEnd === 'work' && hasLeftOwner()) return refusalError(refusal('text-after-end'))
+  // The text may undo the choice of the tenant with ROLLBACK TO, and go on before the proxy can check the route.
   if (transaction.boundaries.hidesUndoing(statement) && hasLeftOwner())
     return refusalError(refusal('text-after-savepoint'))
   const use =

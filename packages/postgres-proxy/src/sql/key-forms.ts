@@ -80,8 +80,8 @@ const PAIRS_MAX = 256
 const PAIR_VALUE = /\s*(?:'((?:\\'|[^'])*)'|([^\s,'"]+))(?=\s*(?:,|$)|\s+[^\s,=:]+\s*[=:])/y
 
 /**
- * The pairs of a comment that name the tenant, as sqlcommenter and Rails write them: `a='b',c:d`. Values are percent-encoded.
- * Whatever else it has does not count. Undefined if such a pair cannot be read.
+ * Returns the name-value pairs of a SQL comment that name the tenant, in the forms of sqlcommenter and Rails: `a='b',c:d`.
+ * Values are percent-encoded. The rest of the comment is ignored. Returns undefined if such a pair cannot be read.
  */
 export function assignmentsOfComment(text: string, names: KeyNames): Assignment[] | undefined {
   const found: Assignment[] = []

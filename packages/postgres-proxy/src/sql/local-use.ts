@@ -13,6 +13,7 @@ const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returnin
  * @returns a phrase for the error message, or undefined
  */
 export function localUse({ sql, scanned }: Statement, localTables: ReadonlySet<string>): string | undefined {
+  // A worker thread has read a long text already, with this same function.
   if (scanned !== undefined) return scanned.localUse
   // Most texts have none of the words, and a search is far faster than reading the tokens of a bulk statement.
   const lower = sql?.toLowerCase() ?? ''

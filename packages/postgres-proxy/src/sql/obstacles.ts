@@ -7,9 +7,15 @@ import { refusalError } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 import type { StatementWatch } from './statement-watch.ts'
 
-/** The obstacles that work only at the home, the one database in which sessions of all regions share locks and notifications. */
+/**
+ * The obstacles that work only at the home: the database that owns the global tables, and in which sessions of all regions
+ * share their advisory locks and notifications.
+ */
 export const HOME_OBSTACLES: readonly string[] = ['LISTEN', 'advisory locks']
-/** Returns one row for each kind of obstacle that the session has. */
+/**
+ * Returns one row for each kind of obstacle that the session has. Its first column tells these rows from those of the other
+ * queries for a session's state, which may be sent with it.
+ */
 export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
   ('temporary tables', exists (select from pg_catalog.pg_depend
     where refclassid = 'pg_catalog.pg_namespace'::pg_catalog.regclass and refobjid = pg_catalog.pg_my_temp_schema())),

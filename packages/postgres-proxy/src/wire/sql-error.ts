@@ -1,3 +1,6 @@
+// The errors of the proxy. A `SqlError` has a SQLSTATE, and can be sent to a client as an ErrorResponse. A refusal is one of
+// Meridian's named reasons not to run a statement, which `@meridian/postgres/routing` defines with their texts.
+
 import type { Refusal } from '@meridian/postgres/routing'
 
 /** The SQLSTATE codes of the proxy's own errors. */
@@ -23,7 +26,7 @@ export const SQLSTATE = {
   internal: 'XX000',
 } as const
 
-/** An ErrorResponse: one that a database sent, or one with which the proxy ends a session. */
+/** An ErrorResponse: one that a database sent, or one with which the proxy fails a statement or ends a session. */
 export class SqlError extends Error {
   readonly code: string
   readonly hint: string | undefined
@@ -56,6 +59,7 @@ export class ConnectionLost extends Error {
 
 export const violation = (what: string): SqlError => new SqlError(SQLSTATE.protocolViolation, what)
 
+/** A handler for `catch` that ignores an error that the database has sent, and rethrows any other, such as a lost connection. */
 export function unlessRefused(error: unknown): void {
   if (!(error instanceof SqlError)) throw error
 }

@@ -1,3 +1,6 @@
+// Spares the proxy from analyzing a repeated statement again. An analysis says which tables and tenants a statement touches,
+// and decides its route. It is computed from the text and the catalog, the proxy's cached copy of the schema.
+
 import type { AnalyzedText } from '@meridian/postgres/statements'
 import { INLINE_BYTES_MAX } from '../../scan/scan.ts'
 import type { Statement } from '../../sql/statements.ts'
@@ -32,7 +35,7 @@ export class AnalysisCache {
     // A text that has its values as literals seldom comes again.
     else if (analyzed.literals.length > 0) return
     if (sql === undefined || sql.length > INLINE_BYTES_MAX || DEPENDS_ON_SETTINGS.test(sql)) return
-    // The age of an analysis with an unknown name decides whether its statement waits for a newer catalog.
+    // A table or function that the catalog lacks may be created at any moment, so such an analysis is not shared.
     if (analyzed.analysis.hasUnknownName === true) return
     if (this.#bytes > BYTES_MAX) {
       this.#byText.clear()

@@ -1,5 +1,6 @@
 // To know which tenants a statement touches, the proxy needs the schema: tables, views and functions. This file loads that
-// catalog from the reading database, where sessions without a tenant run, and loads it again when its fingerprint changes.
+// catalog from the reading database, where this proxy's sessions without a tenant run, and analyzes statements with it. It
+// loads the catalog again when the database's fingerprint changes, a value that the proxy polls and that depends on the schema.
 
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import type { SeenStatements } from '@meridian/postgres/forecast'
@@ -33,7 +34,7 @@ import type { CatalogFingerprint } from './copy-watch.ts'
 const LOAD_MS = 30_000
 /** The pause between two loads, ms. */
 const AGAIN_MS = 1_000
-/** A login waits for a catalog of this age, but not for longer than `waitMs`. */
+/** A login waits until the catalog is known to have matched the database within the last `ageMs`, but for at most `waitMs`. */
 const LOGIN = { ageMs: 1_000, waitMs: 2_000 }
 /** While one database owns all tenants, this many statements per second are analyzed, only for statistics. */
 const SAMPLES_MAX = 200
@@ -51,6 +52,7 @@ const decoded = (bytes: string): string => Buffer.from(bytes, 'latin1').toString
 export class SharedCatalog {
   /** Why the last load has failed. */
   failure: string | undefined
+  /** The statistics of statements, from which the dry run of a move tells which of them the move would affect. */
   readonly seen: SeenStatements
   readonly forSessions = new SessionCatalog()
   readonly scanPool: ScanPool = new ScanPool()
@@ -157,7 +159,7 @@ export class SharedCatalog {
     )
   }
 
-  /** Whether the next statement is to be counted. */
+  /** Whether the next statement may be analyzed for statistics, of which there are at most `SAMPLES_MAX` per second. */
   takesSample(nowMs: number): boolean {
     const second = Math.floor(nowMs / 1000)
     if (second !== this.#second) [this.#second, this.#samples] = [second, 0]

@@ -1,6 +1,10 @@
 // A database holds the tenants that it owns, and logically replicated copies of others. A query over all tenants would
 // silently miss rows if a copy were incomplete or far behind. So the proxy polls each database for the state of its copy. A
 // recent poll that found the copy complete and recent enough is a copy lease, under which such queries may run.
+//
+// Two things prove how recent a copy is. Heartbeats are rows that each owner writes periodically into its replication stream. A
+// receipt is an LSN of an owner, up to which the copy has applied that owner's commits. The reading database is where this
+// proxy's sessions without a tenant run. While its copy is being read, commits in other regions wait for it.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
@@ -9,13 +13,16 @@ import { CATALOG_FINGERPRINT_SQL } from '@meridian/postgres/statements'
 import type { Row } from '../../server-connection.ts'
 import { VisibleCommits } from './visible-commits.ts'
 
-/** The clocks of the proxy and of the database may each be wrong by 1 %. */
+/** The share of a lease's duration on which the proxy relies, because its clock and the database's may each be wrong by 1 %. */
 export const SAFE_SHARE = 0.98
 /** How long the result of a poll stays valid, ms. */
 const POLL_VALID_MS = COPY_LEASE.ageMs * SAFE_SHARE
 /** The interval between polls while a statement or a commit waits, ms. */
 export const COPY_EVERY_MS = 20
-/** While there are sessions, the fingerprint of the catalog is read so often. A migration makes it due at once. */
+/**
+ * The fingerprint of the schema is read every `everyMs`, for as long as a session has asked for it within `wantedMs`. A result
+ * counts for `countsMs`. A migration makes it due at once.
+ */
 const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 
 /** What the polls of one database have shown. Its times are by `systemClock`. */
@@ -30,7 +37,7 @@ export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'sta
   readonly leasedAtMs: number
 }
 
-/** A period in which the database purges no copied rows. */
+/** A period in which the database deletes no copied rows. A statement that reads the copy must begin and end within one era. */
 export interface Era {
   untilMs: number
   isOver: boolean
@@ -173,7 +180,10 @@ export class CopyWatch {
     })
   }
 
-  /** Lets the next polls look for these receipts. Not for the reading database, whose writers know only of the heartbeats. */
+  /**
+   * Lets the next polls look for these receipts. Do not use it for the reading database: commits that wait for that one judge
+   * its age only by the heartbeats.
+   */
   expect(receipts: ExpectedReceipts): void {
     this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipts]
     if (this.#isInstalled) this.#poll(false)

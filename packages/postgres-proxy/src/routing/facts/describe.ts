@@ -1,6 +1,9 @@
-// Describes a real session, its transaction and its database as the `Facts` that `route` takes. This runs for each statement,
-// so whatever is costly is a function. The home is the database that owns the global tables, and the reading database is where
-// this proxy's sessions without a tenant run. A copy is a database's replica of other owners' tenants.
+// Describes a real session, its transaction and its database as the `Facts` from which `route` decides where a statement runs.
+// `postgres/src/routing/facts.ts` explains each field. This runs for each statement, so whatever is costly is a function.
+//
+// The home is the database that owns the global tables, and the reading database is where this proxy's sessions without a
+// tenant run. A copy is a database's replica of other owners' tenants, and `view` is what polls have shown of it. A replay
+// rolls a transaction back, and runs its statements again in another database.
 
 import { systemClock } from '@meridian/loop'
 import type { Facts } from '@meridian/postgres/routing'
@@ -89,8 +92,9 @@ function transactionFacts(router: RouterView, { statement, view }: Subject, nowM
 }
 
 /**
- * A transaction that has only read is not certain to be replayed at the home for a global write if a statement that waits behind
- * this one writes a tenant, or if the home may lack the rows that it has read. It may have to write its global rows where it is.
+ * Whether a transaction that has only read is certain to be replayed at the home if this statement writes global rows. It is
+ * not if a statement that waits behind this one could write a tenant, or if the home may lack the rows that it has read. It may
+ * then have to write its global rows where it is.
  */
 function wouldReplayAtHome(session: RoutedSession): boolean {
   const { destinations, upstream, tenancy, recorder, exchange, watch, client } = session
@@ -133,9 +137,10 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
 }
 
 /**
- * Whether the copy is recent enough for this session. Writers wait only for the reading database. So any other must be
- * newer than the transaction, unless a named session allows old rows. A forwarded transaction under READ COMMITTED reads
- * even its own region's tenants from the copy, which must therefore be newer than each statement.
+ * Whether the copy is recent enough for this session. Commits elsewhere wait only for the reading database. So any other copy
+ * must be newer than the transaction, unless the session has a tenant and allows old rows. A transaction that has left a
+ * database without all tenants (`isForwarded`) may read even its own region's tenants from this copy. Under READ COMMITTED, the
+ * copy must then be newer than each statement.
  */
 function isCopyCurrent(router: RouterView, view: CopyView, nowMs: number, sinceMs: number): boolean {
   const { destinations, server, tenancy, locks } = router.session

@@ -1,8 +1,10 @@
 // If one tenant is restricted to eu-west and another to us-east, no database has all rows. A statement such as
 // `SELECT * FROM events WHERE slug = $1` can still be answered: its transaction visits one owner after the other, until a
 // look-up (a query for the tenant of the row with that key) finds the row. The statement finds no row only if the databases
-// that lacked it own all tenants between them. Probes, which ask all owners at once, go first. This search serves what they cannot, such
-// as tables with row-level security, because it has the session's settings.
+// that lacked it own all tenants between them.
+//
+// The proxy first tries `probes.ts`, which asks all owners at once on its own connections. This search runs with the session's
+// settings, so it also serves what those cannot, such as tables with row-level security.
 
 import { holds, union } from '@meridian/postgres'
 import type { Owned } from '@meridian/postgres/routing'
@@ -12,7 +14,7 @@ import type { RoutedSession } from '../routed-session.ts'
 import { ALL_KEYS } from './owners.ts'
 import type { Found } from './owners.ts'
 
-/** The search for the rows of one statement. It lasts across the replays of its transaction. */
+/** The search for the rows of one statement. It goes on when the transaction is rolled back and run again at the next owner. */
 export class OwnerSearch {
   #lookUps = ''
   /** The ranges that each database owned when it lacked the rows, by its address. */
@@ -32,6 +34,7 @@ export class OwnerSearch {
     seesAllRows: boolean,
   ): Owned | 'moving' {
     const { destinations, server, upstream } = session
+    // The search applies only if the statement names nothing but rows that this database lacks.
     if (named.tenants.length > 0 || named.lookUps.some((sql) => found.get(sql) !== undefined))
       return { owner: 'missing' }
     const lookUps = named.lookUps.join('\0')

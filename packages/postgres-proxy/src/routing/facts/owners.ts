@@ -1,6 +1,6 @@
 // Finds which database owns the tenants that a statement names, for the decision where it runs. A statement names a tenant
 // directly (`WHERE tenant = $1`), or by a row's key (`WHERE id = $1`). The latter needs a look-up, a query that returns that
-// row's tenant.
+// row's tenant. The analysis of a statement calls both kinds of conditions pins. The type `Key` is an encoded tenant.
 
 import { isAscii } from 'node:buffer'
 import type { Owned } from '@meridian/postgres/routing'
@@ -27,7 +27,11 @@ export type Found = ReadonlyMap<string, string | undefined>
 
 export const NONE: Found = new Map()
 
-/** Returns where a statement's tenants are owned, seen from the database at `address`. */
+/**
+ * Returns where a statement's tenants are owned, seen from the database at `address`: `here`, `elsewhere`, or `frozen` (here,
+ * but paused, as for a move). `unasked` means that a look-up has yet to run, `missing` that one has found no row, and `unknown`
+ * that no single owner can be named.
+ */
 export function ownerOf(named: Named | undefined, found: Found, address: string, destinations: Destinations): Owned {
   if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return { owner: 'unknown' }
   if (named.lookUps.some((sql) => !found.has(sql))) return { owner: 'unasked' }
@@ -55,7 +59,11 @@ export function ownerOf(named: Named | undefined, found: Found, address: string,
 /** Whether a statement names a row by a value that can pass to another tenant, so that no earlier look-up may stand for it. */
 export const hasReusableKey = ({ pins }: StatementAnalysis): boolean => pins.some(({ key }) => key?.isReusable === true)
 
-/** The parameters that lie in `start`, the beginning of a Bind. @param isText the client's encoding is UTF-8. Otherwise only ASCII is read as text */
+/**
+ * Returns the parameters that lie in `start`, the beginning of a Bind.
+ *
+ * @param isText the client's encoding is UTF-8. Otherwise only ASCII is read as text
+ */
 export function boundOf(start: Buffer, types: readonly number[], isText: boolean): Bound[] {
   return leadingParameters(start).map(({ value, isBinary }, at) => ({
     value,

@@ -1,6 +1,10 @@
-// Fetches the facts that `route` asks for, and keeps them until their statement has been sent or refused. A statement names a
-// tenant directly (`WHERE tenant = $1`), or by a row's key (`WHERE id = $1`), which needs a look-up: a query for that row's
-// tenant. Probes are queries with the statement's own conditions. The home is the database that owns the global tables.
+// The pure function `route` (`postgres/src/routing/route.ts`) decides where a statement runs. If it needs a fact that costs a
+// query, it answers `ask`. This file fetches such facts while the statement waits, and keeps them until it is sent or refused.
+//
+// A statement names a tenant directly (`WHERE tenant = $1`), or by a row's key (`WHERE id = $1`), which needs a look-up: a
+// query for that row's tenant. Probes are queries with the statement's own conditions, which find the tenants that it can
+// reach. Obstacles are session state that cannot move, such as temporary tables. The home is the database that owns the global
+// tables.
 
 import { systemClock } from '@meridian/loop'
 import type { Ask, Facts, Owned, ProbeExtent } from '@meridian/postgres/routing'
@@ -59,7 +63,8 @@ export class PendingStatement {
     // A row that an earlier look-up missed may have arrived since.
     if (hasLatest && !this.#isFoundLatest && this.#found?.values().some((tenant) => tenant === undefined))
       this.#found = undefined
-    // An incomplete list of tenants can only choose another database.
+    // Probes that may have missed tenants (`isOnlyRoute`) can lead to another database, but cannot prove that this one is
+    // right. Once the statement is at the owner of the tenants that they found, it must be probed again.
     const isSpent = (probed?: Probed): boolean =>
       probed?.isOnlyRoute === true && placeOf(session, probed.tenants).owner === 'here'
     if (isSpent(this.#probed?.local) || isSpent(this.#probed?.remote)) this.#probed = undefined
@@ -117,10 +122,12 @@ export class PendingStatement {
             this.#confirmedUses = possibleUses.flatMap(({ use }, at) => (results[at] === undefined ? use : []))
           },
         )
+      // Does the name in a DDL statement mean a temporary relation, so that the statement leaves the schema alone?
       case 'shadowing':
         return lookUp(router, [shadowedSql], ([result]) => void (this.#isShadowed = result !== undefined))
       case 'keys':
         return this.#lookUpKeys(facts.database)
+      // Could a privilege or a row-level security policy have hidden a row from the look-ups?
       case 'visible-rows':
         return lookUp(
           router,
@@ -171,7 +178,10 @@ export class PendingStatement {
     return (this.#named = namedBy({ analysis: part, literals: analyzed.literals }, parameters, values.answers))
   }
 
-  /** Outside the database that has made them, the look-ups of earlier statements save a query. */
+  /**
+   * Returns the results of look-ups. After the transaction has left the database in which the region's sessions read, those of
+   * its earlier statements save a query, unless a row's key can pass to another tenant.
+   */
   #foundFor(part: StatementAnalysis): Found {
     const { session, transaction } = this.#router
     if (this.#found !== undefined || transaction.found === undefined) return this.#found ?? NONE

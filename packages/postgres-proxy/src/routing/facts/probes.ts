@@ -1,6 +1,10 @@
-// Finds the tenants of a statement whose values name none, in a database that has no current copy of all tenants. Probes, which
-// are queries with the statement's own conditions, return the tenants whose rows it can reach. If this database owns them all,
-// the statement runs here, even after a write. If one other does, the statement goes there, and is probed again.
+// Finds the tenants of a statement whose values name none, such as `SELECT * FROM orders WHERE email = $1`, in a database that
+// has no current copy of all tenants. Probes, which are queries with the statement's own conditions, return the tenants whose
+// rows it can reach. If this database owns them all, the statement runs here, even after a write. If one other does, the
+// statement goes there, and is probed again.
+//
+// Rows can change between the probes and the statement. So a result may need a confirmation: the proxy repeats the probes on
+// another connection, and withholds the result until then (see `routing/result-gate.ts`).
 
 import { LinkedAbort, systemClock } from '@meridian/loop'
 import { COPY_LEASE, holds, union } from '@meridian/postgres'
@@ -29,7 +33,7 @@ export interface Probed {
   readonly tenants: readonly string[] | undefined
   /** What must hold before the client gets the statement's result. */
   readonly confirmation?: Confirmation
-  /** The list may be incomplete, and only chooses another database. */
+  /** The list may lack tenants. It can lead to another database, but does not prove that the statement may run in this one. */
   readonly isOnlyRoute?: boolean
 }
 
@@ -110,7 +114,7 @@ async function probe(
       throw error instanceof LoginRefused ? error : new Unanswered(messageOf(error), { cause: error })
     })
   }
-  // The other owners are asked as the session's present role.
+  // This call only reads the session's present role, as which the other owners are asked.
   if (extent === 'remote') await askHere([])
   const databases: ProbedDatabases = {
     askHere,
@@ -167,7 +171,8 @@ async function askOwners(
   const others = owners.filter(({ address }) => address !== server.address)
   const results = await Promise.all(
     others.map(async ({ address, ranges, version }) => {
-      // The same version of the fence shows that the database owned these ranges in the snapshot of the probes.
+      // The fence is the database's record of what it owns. If its version is the one that the proxy has polled, the database
+      // owned these ranges in the snapshot of the probes.
       const [seen, ...rest] = await askAt(address, ['select version from meridian.fence', ...queriesFor(ranges)])
       if (seen !== version) throw unavailable
       return rest

@@ -1,5 +1,6 @@
-// The queries by which the proxy learns a fact before it routes a statement. They run in the client's session and transaction,
-// whose privileges and rows they need.
+// Runs the queries by which the proxy learns a fact before it routes a statement, such as the tenant of the row in
+// `WHERE id = 7`. They run in the client's session and transaction, whose privileges and uncommitted rows they need. Most
+// functions return an `Admission` of the kind `wait`: the session runs its `until`, and then routes the statement again.
 
 import { COPY_LEASE } from '@meridian/postgres'
 import { messageOf } from '@meridian/topology'
@@ -29,6 +30,7 @@ export function lookUp(
   queries: readonly string[],
   onResults: (results: (string | undefined)[]) => void,
 ): Admission {
+  // `lookUpSql` runs each query of a list in the database. `tenantIn` decodes a result, also one that is no tenant.
   return ask(router, COPY_LEASE.lookUpSql, [lookUpList(queries)], (rows) => onResults(rows.map((row) => tenantIn(row))))
 }
 
@@ -37,7 +39,10 @@ export function askValues(router: RouterView, queries: readonly string[]): Admis
   return lookUp(router, queries, (results) => router.values.note(queries, results))
 }
 
-/** No response may be outstanding. */
+/**
+ * Runs a query on the client's connection. No response may be outstanding. Between transactions it uses `server.ask`, which
+ * ends with a Sync. Inside one it uses `server.peek`, which sends no Sync, and so cannot commit the client's open batch.
+ */
 export function queryInSession(
   { session, transaction }: RouterView,
   sql: string,
@@ -45,6 +50,7 @@ export function queryInSession(
 ): Promise<Row[]> {
   const { exchange, server, destinations } = session
   if (exchange.isIdle) return session.step((signal) => server.ask([question(sql, values)], signal))
+  // The query may take the transaction's snapshot, so note how recent this database's copy of other tenants is now.
   const view = destinations.copyAt(server.address)?.view
   if (view !== undefined) transaction.noteSnapshot(view)
   return session.step((signal) => server.peek(sql, values, signal)).catch(unanswered)

@@ -1,7 +1,7 @@
-// A statement that is forwarded to another region's copy must see every commit from before it arrived. The heartbeats of the
-// replication streams prove that only after a round trip and up to 0.4 s. A receipt is quicker: each other owner writes its
-// present LSN into its stream, and the copy is current as soon as it has applied them all. If a receipt cannot be had, the
-// statement just waits for the heartbeats.
+// A statement that the proxy sends to another region's replicated copy must see every commit from before it arrived.
+// Heartbeats, the rows that each owner writes periodically into its replication stream, prove that only after a round trip and
+// up to 0.4 s. A receipt is quicker: on request, each other owner writes its present LSN into its stream, and the copy is
+// current as soon as it has applied them all. If a receipt cannot be had, the statement just waits for the heartbeats.
 
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
@@ -16,8 +16,8 @@ export const RECEIPT: Buffer = statement(COPY_LEASE.receiptSql, [])
 const IDLE_MS = 3_000
 
 /**
- * Requests receipts for all sessions of a proxy, one round at a time. It has its own connections, because a receipt commits,
- * and a slow commit must not delay the renewal of read leases.
+ * Requests receipts for all sessions of a proxy, one round at a time. A request commits, which may be slow. So it does not use
+ * the connections on which the proxy polls each database's ownership, because all sessions depend on those polls.
  */
 export class Receipts {
   readonly #destinations: Destinations
@@ -46,7 +46,8 @@ export class Receipts {
   async #round(copyAddress: string, login: ServerLogin): Promise<void> {
     const [destinations, atMs] = [this.#destinations, systemClock.nowMs()]
     this.#askedAtMs.set(copyAddress, atMs)
-    // The receipt of a database without write leases proves nothing, because another may be writing its tenants.
+    // If a database's right to write (its write leases) may have ended, another may be writing its tenants. Its receipt would
+    // then prove nothing.
     const sources = destinations.owners.filter(
       ({ address }) => address !== copyAddress && destinations.watch(address, login).hasWriteLeasesAt(atMs),
     )

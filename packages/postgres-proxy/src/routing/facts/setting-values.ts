@@ -1,3 +1,8 @@
+// A statement can name its tenant through a setting, as under the policy `tenant =
+// current_setting('app.tenant')::bigint`. Its analysis then has a narrower variant, `bySettings`, whose pins (the conditions
+// that limit it to certain tenants) refer to settings. This file caches their values for one session, so that the proxy can
+// route such a statement to the tenant's owner.
+
 import { MISSING_RELATION, settingQueries } from '@meridian/postgres/statements'
 import type { AnalyzedText, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../../sql/statements.ts'
@@ -41,7 +46,7 @@ export class SettingValues {
 
   /** Notes a statement that goes to the database. @param analysis undefined if the statement was not analyzed */
   sent({ shape }: Statement, analysis: StatementAnalysis | undefined): void {
-    // A definition may change whether a name means a temporary table.
+    // DDL may create or drop a temporary table, and so change which relation a name in the cached queries means.
     const mayDefine = analysis?.regional !== undefined && (!shape.isAtomic || analysis.writes.has('local'))
     const mayChange =
       analysis === undefined || mayDefine || analysis.changesSettings === true || analysis.isUnparsed === true

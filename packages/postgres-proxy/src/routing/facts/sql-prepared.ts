@@ -17,13 +17,13 @@ const CHARS_MAX = 16 * 1024
  */
 export class SqlPrepared {
   /**
-   * A second PREPARE of a name fails unless the first has, so a name keeps all its texts. Undefined stands for a text
-   * without room.
+   * The texts that have prepared each name. The proxy does not know which of several PREPAREs of one name has succeeded, so it
+   * keeps them all. Undefined stands for a text that exceeded the limits, and was not kept.
    */
   readonly #texts = new Map<string, (string | undefined)[]>()
-  /** For each name that the session is deallocating, how many of its texts that concerns. It may fail. */
+  /** For each name whose DEALLOCATE is under way, how many of its texts to forget if that succeeds. */
   readonly #dropping = new Map<string, number>()
-  /** A text that had no room, and may lock or notify. It stands for every name whose text is not known. */
+  /** The last text that exceeded the limits, and may lock or notify. It stands for every name whose text is not known. */
   #overflowText: string | undefined
   #isDroppingOverflow = false
   /** The last result of `expand`, which keeps the scan of a long expansion. */
@@ -107,6 +107,7 @@ export function namesAfter(word: keyof typeof COMMANDS, sql: string): string[] {
   let [last, beforeLast] = ['', '']
   for (const { kind, text } of sqlTokens(sql, false)) {
     if (kind === 'name' && last === word && beforeLast !== 'deallocate')
+      // The copy keeps the name from retaining the whole text, as a substring would in V8.
       names.add(structuredClone(text.slice(0, NAME_BYTES)))
     if (names.size > NAMES_MAX) break
     beforeLast = last

@@ -1,3 +1,8 @@
+// What the router has learned about one transaction, from which it routes the next statement. The record outlives a replay, in
+// which the proxy rolls the transaction back and runs it again in another database. A look-up is a query for the tenant of a
+// row that a statement names by its key. A copy is a database's replica of other owners' tenants. The home is the database that
+// owns the global tables.
+
 import { systemClock } from '@meridian/loop'
 import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../../sql/statements.ts'
@@ -10,10 +15,6 @@ import { OwnerSearch } from './owner-search.ts'
 /** How many look-ups a transaction remembers. */
 const FOUND_MAX = 1_000
 
-/**
- * What the router has learned about one transaction, also across the replays that move it to other databases. A look-up is a
- * query for the tenant of a row that a statement names by its key. The home is the database that owns the global tables.
- */
 export class TransactionRecord {
   /** How often the transaction has changed its database. */
   hops = 0
@@ -37,7 +38,10 @@ export class TransactionRecord {
   arrivedAtMs: number | undefined
   /** The proxy has replayed the transaction at the home for a global write, before its database could ask for that. */
   wasSentHome = false
-  /** The transaction has left a database that lacks some tenants. */
+  /**
+   * The transaction has left a database that lacks some tenants. That is wider than the manual's "forward": it may have gone to
+   * a complete copy, but also to a tenant's owner, or to its session's database.
+   */
   isForwarded = false
   portals: OpenPortals | undefined
   #address: string | undefined
@@ -73,7 +77,10 @@ export class TransactionRecord {
     this.#search?.end(named)
   }
 
-  /** Notes a statement that is sent for the first time. Reads of different owners may alternate, so each has its own limit of hops. */
+  /**
+   * Notes a statement that is not a repetition by a replay. After `isForwarded`, reads may alternate between owners, so the
+   * limit of hops applies to each statement instead of the whole transaction.
+   */
   noteProgress(): void {
     if (this.isForwarded) this.hops = 0
   }

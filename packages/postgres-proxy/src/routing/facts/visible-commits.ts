@@ -1,5 +1,8 @@
 // PostgreSQL sends a commit to all subscribers as soon as it is on disk. But it shows the commit to its own sessions only when
 // the synchronous standby has confirmed it. So while that standby is silent, another region's copy is ahead of the owner.
+//
+// A read that goes from that copy to the owner could then see a row go back to an earlier value. `routing/owner-read.ts` uses
+// this file to wait until the owner shows those commits too.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'

@@ -1,6 +1,7 @@
-// A replay normally repeats every statement of its transaction. That fails for `BEGIN; SELECT count(*) FROM accounts;
-// UPDATE accounts ...` if only eu-west can answer the SELECT, and only us-east can run the UPDATE. Under READ COMMITTED,
-// each statement has its own snapshot, so a read whose result the client already has can be left out of the replay.
+// In a replay, the proxy rolls a transaction back, and sends its recorded messages to another database. It normally repeats
+// every statement. That fails for `BEGIN; SELECT count(*) FROM accounts; UPDATE accounts ...` if only eu-west can answer the
+// SELECT, and only us-east can run the UPDATE. Under READ COMMITTED, each statement has its own snapshot, so a read whose
+// result the client already has can be left out of the replay.
 
 import { portalName } from '../../wire/bind.ts'
 import { CLIENT, Fields, SERVER } from '../../wire/messages.ts'
@@ -29,6 +30,7 @@ export function withoutFinishedReads(recording: Recording, reads: readonly numbe
   if (reads.length === 0) return recording
   const { sent, received } = recording
   const { byMessage, isLost } = responsesIn(recording)
+  // If the responses cannot be matched with their messages, nothing can safely be removed.
   if (isLost) return recording
   const responsesTo = (positions: readonly number[]): Buffer[] => positions.flatMap((at) => byMessage.get(at) ?? [])
   const finished = reads

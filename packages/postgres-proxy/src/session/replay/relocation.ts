@@ -1,7 +1,11 @@
-// Moves a running transaction to another database, so that the client does not get an error for starting in the wrong one.
-// For example, after `BEGIN; SELECT ...`, an INSERT for a tenant of another region is refused by the fence, the database's
-// check of tenant ownership. The proxy holds that error back, rolls back, moves the session to the owner, and replays the
-// recorded messages there. A write to a global table goes to the home, the region that owns those tables, in the same way.
+// Moves a running transaction to another database, so that the client does not get an error for starting in the wrong one. For
+// example, after `BEGIN; SELECT ...`, an INSERT for a tenant of another region is refused by the fence, the database's check of
+// tenant ownership. The proxy holds that error back, rolls back, moves the session to the owner, and replays the recorded
+// messages there. A write to a global table goes to the home, the region that owns those tables, in the same way.
+//
+// A mixed transaction writes both a tenant and global rows outside the home. Its global writes are tentative: they go to the
+// local copy, and reach the home only at the commit. A key is an encoded tenant, and a permit is a transaction's right to use
+// its database. A transaction visits a database if the proxy has led it there although the client named no tenant of it.
 
 import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import { refusal as namedRefusal } from '@meridian/postgres/routing'
@@ -96,7 +100,7 @@ export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, er
   session.toClient.add(replaced(session.toClient.take(), error, obstacle))
 }
 
-/** If no replay is possible, the client gets the refusal, which asks for a retry. */
+/** Replays the transaction in place once the home takes writes again. If it cannot, the client gets the retryable refusal. */
 function replayAfterHome(session: SessionContext, key: Key, error: Buffer): void {
   session.enter(PASSING)
   completeAnswer(session, error)
@@ -132,9 +136,11 @@ export function relocate(
   const [{ unnamed }, current] = [recorder, watch.statement]
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
   const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
-  // With this value, the transaction has written global rows, and will write them tentatively unless it goes to the home.
+  // `replayValue` is set if the transaction has written only global rows. It has the values that the database generated for
+  // them, which the replay gets in a setting. The replay writes those rows tentatively, unless it goes to the home.
   const { replayValue } = session.transaction.globalWrite
-  // A transaction that returns to its session's database may use local tables again.
+  // Remove the settings that an earlier replay has added. For example, a transaction that returns to its session's database may
+  // use local tables again.
   const outdated = [MIXED.replayed, GLOBAL_WRITES.relocated, ...(replayValue ? [GLOBAL_WRITES.visitor] : [])]
   const taken = recorded && outdated.reduce(withoutSetting, recorded)
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
@@ -149,8 +155,8 @@ export function relocate(
   // A database that cannot commit a mixed transaction refuses the write again, and the second replay goes to the home.
   const stays = cause === 'global' && !recorder.hasStayed && shouldStay(session, sent, refusal !== undefined)
   const [key, reason] = stays ? [session.destinations.routedKey(session.upstream.key), 'rows'] : [target, cause]
-  // This replay only shows that one is possible, and stands in during the move. The real one may begin with an added
-  // setting.
+  // This `Replay` only shows that one is possible, and fills the session's phase during the move. The real one may begin with
+  // an added setting.
   const provisional = Replay.of(taken)
   if (provisional === undefined || ((reason !== 'named' || replayValue !== undefined) && !acceptsSetting(taken)))
     return cannotReplay('its last statement was answered only in part')
@@ -223,7 +229,7 @@ export function relocate(
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
     const visitsHome = reason === 'global' || (writesGlobal && !tenancy.isAwayFrom(session.destinations.homeKey))
     const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined, mayTakeSnapshot)
-    // Rows that keep the ids of the first attempt would not match currval.
+    // Rows that keep the ids of the first attempt would not match `currval`. A bare `x` is a replay value without any ids.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
     const value = cause === 'home' ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
     recorder.replayedWith = value

@@ -35,7 +35,7 @@ export const begunBy = (query: Buffer, tag: string): Recording => ({
   received: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)],
 })
 
-/** The number of messages that run one statement of the proxy in the extended protocol. Each has one response. */
+/** One statement of the proxy in the extended protocol is Close, Parse, Bind, Execute and Close. Each has one response. */
 const SETTING_MESSAGES = 5
 
 /** Whether {@link withSetting} can be used. PostgreSQL 18 does not commit a Query that follows an Execute without a Sync. */
@@ -90,7 +90,7 @@ export const failedReplay = (why: string, wasChecking: boolean): SqlError =>
     ? new SqlError(SQLSTATE.tryAgain, `meridian: ${why}`, 'Connect again, and run the transaction again.')
     : new SqlError(SQLSTATE.outcomeUnknown, `meridian: ${why}`, 'Connect again, and find out before you repeat it.')
 
-/** Whether this response may follow a refusal without showing that a later statement has run. */
+/** Whether this response may follow the database's refusal of a write without showing that a later statement has run. */
 export const isAftermath = (type: number, detail: string): boolean =>
   HARMLESS.has(type) || type === SERVER.parameter || detail === 'ROLLBACK' || detail === SQLSTATE.inFailedTransaction
 
@@ -108,6 +108,7 @@ function comparablePart(whole: Buffer): string {
   return type === SERVER.error ? `E${errorOf(whole).code}` : whole.toString('latin1')
 }
 
+/** Whether a response may tell the client something about the data, unlike ParseComplete or the command tag `SET`. */
 function reportsRows(whole: Buffer): boolean {
   if (whole[0] !== SERVER.commandComplete) return !HARMLESS.has(whole[0])
   const tag = new Fields(whole).string()
@@ -117,8 +118,8 @@ function reportsRows(whole: Buffer): boolean {
 const isRow = (type: number | undefined): boolean => type === SERVER.dataRow || type === SERVER.copyData
 
 /**
- * Without ORDER BY, equal databases give the same rows in different orders. So rows count together with the response that
- * ends them.
+ * Joins the collected rows, sorted, with the response that ends them, and empties `rows`. They are sorted because, without
+ * ORDER BY, equal databases give the same rows in different orders.
  */
 const withRows = (rows: string[], essence: string): string => rows.splice(0).toSorted().join('') + essence
 
@@ -141,7 +142,7 @@ export class Replay {
   refusal: SqlError | undefined
   /** A hash of the statements without their literals, for `ReplayStatistics`. Empty if its differences are not counted. */
   kind = ''
-  /** The client knows of statements that a failed replay may not prepare. */
+  /** The recording prepares named statements. If the replay fails, the client would rely on some that may not exist. */
   readonly hasPrepared: boolean
   /** The responses that the client has, in the form in which they are compared. */
   readonly #expected: string[] = []

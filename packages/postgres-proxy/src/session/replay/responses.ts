@@ -1,3 +1,7 @@
+// Matches the responses in a recording with the messages that caused them. A recording has what a client has sent (`sent`) and
+// got (`received`) in one transaction, so that the proxy can replay it: roll it back, and run it again in another database. The
+// replay needs to know which messages were answered in full. `Exchange` is the proxy's model of the wire protocol.
+
 import { CLIENT, HEADER_BYTES, SERVER } from '../../wire/messages.ts'
 import { Exchange } from '../exchange.ts'
 import type { Recording } from './recording.ts'
@@ -26,6 +30,7 @@ export function responsesIn({ sent, received }: Recording): Responses {
     const { unanswered } = exchange
     exchange.received(whole.readUInt8(), whole[0] === SERVER.ready ? whole.toString('latin1', HEADER_BYTES) : '')
     responses.push(whole)
+    // A response is complete when the count of unanswered messages falls. It belongs to the oldest of those that were counted.
     if (exchange.unanswered === unanswered) continue
     byMessage.set(answerable.at(-unanswered) ?? -unanswered, responses)
     responses = []

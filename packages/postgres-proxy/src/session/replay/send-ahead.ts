@@ -1,6 +1,9 @@
 // Shortens the pause that a client sees when its tenant moves. The new owner's fence (its check of tenant ownership) opens a
 // moment after the route changes. Waiting for that in the proxy would cost another round trip between regions. So the proxy
 // sends a query that waits for the fence, with the client's batch right behind it.
+//
+// A batch is what a client sends up to a Sync, or one Query. A key is an encoded tenant. A token, such as `g3.e1`, identifies
+// one period of ownership; its generation (3) rises with each new owner.
 
 import { tenantsIn, WAITER_LOCKS } from '@meridian/postgres'
 import type { KeyType } from '@meridian/postgres'
@@ -33,6 +36,7 @@ export const lostAhead = (): SqlError =>
     'Connect again, and find out before you repeat it.',
   )
 
+/** Returns an SQL expression for the text of a key's tenant. It is written in hex, so that it needs no quoting. */
 function tenantSql(type: KeyType, key: Key): string {
   const hex = Buffer.from(tenantsIn(type, { start: key, end: EMPTY_KEY })?.low ?? '').toString('hex')
   return `pg_catalog.convert_from(pg_catalog.decode('${hex}', 'hex'), 'UTF8')`
@@ -78,10 +82,12 @@ export const aheadOf =
     // The batch is sent as it is, so it must need neither a statement prepared again nor its type OIDs translated.
     if (session.upstream.missing.size > 0 || session.translation?.changes(batch, session.watch.statement) === true)
       return false
-    // The read checks see a statement only at its Query or Bind, and this batch may begin with a Parse.
+    // The router sees a statement only at its Query or Bind, and this batch may begin with a Parse. It must know of a write, so
+    // that the response to the commit waits for replication.
     const first = messagesOf(batch).values().map(session.watch.statementOf).find(Boolean)
     if (first !== undefined) session.router.write.noteNamed(session, first)
     session.transaction.commitRisk.sent(first)
+    // `question` asks for the commit's LSN in the same round trip: see `session/early-receipt.ts`.
     const question = first?.shape.isAtomic === true ? session.receipt.question() : []
     const onFenceOpen = (): void => {
       session.ended.signal.throwIfAborted()

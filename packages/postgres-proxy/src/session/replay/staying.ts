@@ -1,6 +1,7 @@
-// A transaction whose first write is global is normally replayed at the home, the owner of the global tables. That would fail
-// for `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no copy of tenant 57. So such a transaction is
-// replayed in its present database, as a mixed transaction.
+// A transaction whose first write is to a global table is normally replayed (rolled back and run again) at the home, the owner
+// of the global tables. That would fail for `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no copy of
+// tenant 57. So such a transaction is replayed in its present database, as a mixed transaction: one whose global rows are sent
+// to the home at the commit.
 
 import { staysForGlobalWrite } from '@meridian/postgres/routing'
 import type { Statement } from '../../sql/statements.ts'
@@ -31,6 +32,7 @@ export function shouldStay(session: SessionContext, sent: readonly Buffer[], isR
   const current = isRefused || watch.statement === undefined ? [] : [watch.statement]
   const statements = [...statementsRunBy(session, sent), ...current]
   const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.analysis ?? [])
+  // A session without a tenant (`upstream.key`) may have read any tenant, so for it the home needs a copy of all.
   const homeLacksRows =
     upstream.key === undefined
       ? isRefused && destinations.owners.some(({ address, holdsAll }) => address === home.clientAddress && !holdsAll)
