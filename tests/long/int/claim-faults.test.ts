@@ -79,6 +79,35 @@ describe('a takeover', () => {
     },
   )
 
+  it('of the home gives a claim to the tenant that has the row, in whichever order the outcomes have arrived', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { regions, startProxy, faults, eu } = await start(stack, { servers })
+    const { until, command } = regions
+    const [, , ap] = regions.sites
+    await until('the second move', () => command('tenant move shop/58 --to eu'), MOVE_ABORTED)
+    for (const tenant of [57, 58]) {
+      await until('the restriction', () => command(`tenant restrict shop/${tenant} --to eu --force`), MOVE_ABORTED)
+      await regions.settled(0)
+    }
+    const earlier = await (await startProxy('eu')).connect('shop/58')
+    await earlier.query(take(58, 'summit'))
+    await until('ap has the claim', async () => (await claimants(ap)).join() === '58')
+    regions.cutStreams('ap', true)
+    await earlier.query('delete from events where tenant = 58')
+    await eu.query(take(57, 'summit'))
+    await regions.eu.sql(
+      `update meridian.mixed_request set at_ms = meridian.now_ms() where document @> '{"changes": [{"new": null}]}'`,
+    )
+    regions.cutOff('us', true)
+    regions.cutStreams('ap', false)
+
+    faults.failing = REPAIR
+    await regions.failOver('us', 'ap')
+    await regions.fenceOpen(ap, 0)
+    await until('the doubt has ended', async () => (await ap.sql('table meridian.claim_doubt')).length === 0)
+    expect(await claimants(ap)).toEqual([57])
+  })
+
   it('of the home makes the former home copy its global rows again, if it has lost only a claim', async () => {
     await using stack = new AsyncDisposableStack()
     const { regions, faults } = await start(stack, { servers: servers.slice(0, 2) })

@@ -25,7 +25,8 @@ import { atHome } from '../streams/home/home-copy.ts'
 // - A database that has claimed a value from afar still has the request of that commit.
 // - Only a database that may have rows without such a request is asked for the hashes of these rows.
 //
-// A claim too many is harmless. The owner of its tenant deletes it in its next repair.
+// A claim too many is harmless, unless it displaces another tenant's. The owner of its tenant deletes it in its next repair. If
+// two tenants contend for a claim, either may have freed the value since. The claim then goes to the one that has the row.
 
 const RETRY_MS = 100
 const REPORT_AFTER_MS = 5_000
@@ -42,12 +43,16 @@ const BATCH = 5_000
 /** More than the clocks of two databases may differ. */
 const CLOCK_MARGIN_MS = 2_000
 
-/** The claims that the retained requests of a database have written last. */
+/**
+ * The claims that the retained requests of a database have written last. A request that frees a value counts only once it has
+ * an outcome, because it may yet roll back. Outcomes can arrive in another order than the commits, so the submission decides.
+ */
 const REQUESTED = `select claim from (
     select distinct on (key ->> 'index_name', key ->> 'hash') change -> 'new' as claim
     from meridian.mixed_request, jsonb_path_query(document, ${CLAIM_CHANGES}) change,
       coalesce(nullif(change -> 'new', 'null'), change -> 'old') key
-    where vote = 'yes' and outcome is distinct from 'aborted' order by key ->> 'index_name', key ->> 'hash', at_ms desc) latest
+    where vote = 'yes' and (outcome <> 'aborted' or outcome is null and change -> 'new' <> 'null')
+    order by key ->> 'index_name', key ->> 'hash', coalesce((document ->> 'submitted_ms')::bigint, at_ms) desc) latest
   where claim <> 'null'`
 /** Whether a database has deleted a request that ended after $1. An agent of 0.7.0 deletes its claims at once. */
 const HAS_FORGOTTEN = `select pg_sequence_last_value(to_regclass('meridian.mixed_forgotten')) > $1
@@ -56,10 +61,25 @@ const INDEXES = `select name, relation::text, tenant_column as column, value_sql
   from meridian.claimed_index join meridian.listed_table using (relation)`
 const INSERT = `insert into meridian.claim (index_name, hash, tenant)
   select index_name, hash, tenant from jsonb_populate_recordset(null::meridian.claim, $1) on conflict do nothing`
+/** The tenants of those of the claims $1 that the home has for another tenant. */
+const CONTENDERS = `select array_agg(distinct given.tenant::text) filter (where given.tenant is not null)
+  from jsonb_populate_recordset(null::meridian.claim, $1) given join meridian.claim c using (index_name, hash)
+  where c.tenant is distinct from given.tenant`
+const REASSIGN = `update meridian.claim c set tenant = given.tenant, stamp = default
+  from jsonb_populate_recordset(null::meridian.claim, $1) given
+  where (c.index_name, c.hash) = (given.index_name, given.hash) and c.tenant is distinct from given.tenant`
 
 const owned = ({ copies }: DatabaseState): KeyRange[] => union(copies.filter(({ state }) => state === 'leading'))
 
 type ClaimedIndex = Readonly<Record<'name' | 'relation' | 'column' | 'sql', string>>
+
+interface FoundClaim {
+  readonly claim: unknown
+  /** The claim is that of a row whose tenant the database owns. A standby's row may be outdated. */
+  readonly isOwned?: boolean
+}
+
+const jsonOf = (found: readonly FoundClaim[]): string => JSON.stringify(found.map(({ claim }) => claim))
 
 /** The agent's job that ends the doubts of the home about its claims. */
 export class LostClaims {
@@ -153,46 +173,55 @@ export class LostClaims {
     return await askPeer(peer.address, poll, POLL_MS_MAX, signal).catch(() => false)
   }
 
-  /** Inserts the claims that the database of `node` knows of, and the home lacks. Returns their number. */
+  /** Writes the claims that the database of `node` knows of, and the home lacks. Returns their number. */
   async #fetchFrom(node: string, db: Database, doubt: ClaimDoubt): Promise<number> {
     const home = this.#parts.session.forSteps
-    let inserted = 0
-    const insert = async (found: readonly { claim: unknown }[]): Promise<void> => {
-      const claims = JSON.stringify(found.map(({ claim }) => claim))
-      if (found.length > 0) inserted += (await home.use((own) => own.query(INSERT, [claims]))).rowCount ?? 0
+    let written = 0
+    const { keyType } = this.#parts.session.state
+    const write = async (sql: string, found: readonly FoundClaim[]): Promise<void> => {
+      if (found.length > 0) written += (await home.use((own) => own.query(sql, [jsonOf(found)]))).rowCount ?? 0
     }
     let hasForgotten = false
+    let contenders: KeyRange[] = []
     if (doubt.sinceMs !== null) {
-      await insert(await rows(db, REQUESTED))
+      const requested = await rows<FoundClaim>(db, REQUESTED)
+      await write(INSERT, requested)
+      const tenants = await home.use((own) => value<string[]>(own, CONTENDERS, [jsonOf(requested)]))
+      contenders = (tenants ?? []).map((tenant) => spanOfTenant(keyType, tenant))
       hasForgotten = (await value<boolean>(db, HAS_FORGOTTEN, [doubt.sinceMs - CLOCK_MARGIN_MS])) === true
     }
-    const keysToRead = (): KeyRange[] => this.#keysToRead(node, doubt, hasForgotten)
+    const keysToRead = (): KeyRange[] => union([...contenders, ...this.#keysToRead(node, doubt, hasForgotten)])
     const keys = keysToRead()
     const hashKey = await home.use((own) => value<string>(own, `select ${HASH_KEY}`))
     const sealedKey = keys.length > 0 && hashKey !== undefined ? await seal(db, hashKey) : undefined
     for (const index of sealedKey === undefined ? [] : await rows<ClaimedIndex>(db, INDEXES)) {
-      const condition = rangesCondition(this.#parts.session.state.keyType, index.column, keys)
+      const condition = rangesCondition(keyType, index.column, keys)
       await db.query(
         `begin; set local intervalstyle = postgres; set local idle_in_transaction_session_timeout = ${PEER_MS_MAX}`,
       )
       await db.query(
         `declare claims cursor for
-         select json_build_object('index_name', $1::text, 'hash', meridian.claim_hash((select ${unsealed('$2')}::uuid), $1, value), 'tenant', tenant::text) as claim
+         select json_build_object('index_name', $1::text, 'hash', meridian.claim_hash((select ${unsealed('$2')}::uuid), $1, value), 'tenant', tenant::text) as claim,
+           meridian.claims_for(tenant::${keyType}) as "isOwned"
          from (select ${index.sql}, ${quoteName(index.column)} from ${index.relation} where ${condition} offset 0) v (value, tenant)
          where value is not null and tenant is not null`,
         [index.name, sealedKey],
       )
       // The other ranges of the former home are taken over at about the same time, which can make their rows irrelevant.
       while (keysToRead().length > 0) {
-        const batch = await rows<{ claim: unknown }>(db, `fetch ${BATCH} from claims`)
-        await insert(batch)
+        const batch = await rows<FoundClaim>(db, `fetch ${BATCH} from claims`)
+        await write(INSERT, batch)
+        await write(
+          REASSIGN,
+          batch.filter(({ isOwned }) => isOwned),
+        )
         if (batch.length < BATCH) break
       }
       await db.query('commit')
     }
     // The agent there then deletes the claims whose rows are gone.
     await db.query('select meridian.note_unclaimed(0)')
-    return inserted
+    return written
   }
 
   /** The keys whose rows in the database of `node` may lack a claim, although no request of that database has it. */

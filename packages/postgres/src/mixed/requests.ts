@@ -117,7 +117,7 @@ const DECIDE = `select * from (select id, meridian.decision_for(id, gid) as deci
   where decision is not null`
 /** Also empties the request, except for its claims, which a failover of the home may lose: see `../claims/lost-claims.ts`. */
 const STORE_OUTCOMES = `update meridian.mixed_request set outcome = ($2::text[])[array_position($1::uuid[], id)], at_ms = meridian.now_ms(),
-    document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}))
+    document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}), 'submitted_ms', at_ms)
   where id = any($1::uuid[]) and outcome is null returning meridian.durable()`
 
 /** The pauses between the looks for a decision. A transaction needs a few milliseconds to see its vote and commit. */
