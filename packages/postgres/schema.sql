@@ -4188,7 +4188,8 @@ begin
   end if;
   -- A crash would also end the transaction that waits for this request.
   set local synchronous_commit = off;
-  insert into meridian.mixed_request (id, document, refusal) values (id, document, nullif(refusal, '')::jsonb) on conflict do nothing;
+  -- The agent would take a refusal with the key "gid" for a prepared transaction.
+  insert into meridian.mixed_request (id, document, refusal) values (id, document, nullif(refusal, '')::jsonb - 'gid') on conflict do nothing;
   perform pg_notify('meridian_mixed', id::text);
 end $$;
 

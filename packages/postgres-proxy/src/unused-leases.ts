@@ -8,7 +8,7 @@ const UNUSED_MS = 5_000
 const MOVING_MAX = 16
 
 /**
- * Shortens the pause of a move. Before a shard (a range of tenants) changes its owner, a freeze stops its writes and waits
+ * Shortens the pause of a move. Before a shard (part of a range) changes its owner, a freeze stops its writes and waits
  * for every proxy to give up its read lease, the right to read the shard there. That costs a round trip. So a proxy gives up
  * early the leases on moving shards that it has not used lately, and takes them back when they are needed.
  */

@@ -19,6 +19,7 @@ import type { Request } from './requests.ts'
 // One database is the home. The tests stand in for an origin that owns the tenants 57 and 58.
 
 const PLACES = 64
+const LEFT_TO_OTHERS = 8
 /** Counts that no load can raise. */
 const BUDGETS = { statements: 5, roundTrips: 2, connections: 4 }
 
@@ -73,16 +74,23 @@ it('commits a claim within its budget of statements and round trips', async () =
 })
 
 it('prepares as many requests as the home allows over a few connections, and refuses further ones', async () => {
-  const requests = Array.from({ length: PLACES }, () => requestOf(randomUUID(), '57'))
-  const gids = await Promise.all(requests.map((request) => prepare(request)))
-  expect(await value(home, 'select count(*)::int from pg_prepared_xacts')).toBe(PLACES)
+  const prepareMany = (length: number, through: HomeLink) =>
+    Promise.all(
+      Array.from({ length }, async () => {
+        const request = requestOf(randomUUID(), '57')
+        const gid = (await prepare(request, through)) as string
+        return () => through.finish(request, gid, 'commit')
+      }),
+    )
+  const commits = await prepareMany(PLACES - LEFT_TO_OTHERS, link)
   const connections = `select count(*)::int from pg_stat_activity where application_name = 'meridian peer'`
   expect(await value(home, connections)).toBeLessThanOrEqual(BUDGETS.connections)
   // The first link has counted its own transactions. The other learns from the home that it is full.
-  for (const through of [link, otherLink])
-    expect(await prepare(requestOf(randomUUID(), '57'), through)).toMatchObject({ code: '53400' })
-  const outcomes = await Promise.all(requests.map((request, at) => link.finish(request, gids[at], 'commit')))
-  expect(new Set(outcomes)).toEqual(new Set(['replicated']))
+  expect(await prepare(requestOf(randomUUID(), '57'), link)).toMatchObject({ code: '53400' })
+  commits.push(...(await prepareMany(LEFT_TO_OTHERS, otherLink)))
+  expect(await value(home, 'select count(*)::int from pg_prepared_xacts')).toBe(PLACES)
+  expect(await prepare(requestOf(randomUUID(), '57'), otherLink)).toMatchObject({ code: '53400' })
+  expect(new Set(await Promise.all(commits.map((each) => each())))).toEqual(new Set(['replicated']))
 })
 
 it('fails only the duplicate and the locked one among requests that share a connection', async () => {

@@ -46,6 +46,8 @@ const LOCK_MS_MAX = 2_000
 const OWN_WAITS_MAX = 6
 /** How long a commit waits for one of the home's `max_prepared_transactions`. */
 const PLACE_MS_MAX = 2_000
+/** One origin leaves some places to the others, because its transactions stay prepared if it is lost in the middle of a burst. */
+const SHARE_OF_PLACES = 7 / 8
 const TRIP_SAMPLES = 16
 /** The cap on `tripMs`. A transaction at the origin sleeps for `tripMs` before it begins to poll for the home's answer. */
 const TRIP_MS_MAX = 400
@@ -209,7 +211,7 @@ export class HomeLink {
       const db = await connectForCommits(this.#peer.address, AbortSignal.any([this.#signal, this.#peer.silence]))
       const limit = await value<number>(db, `select current_setting('max_prepared_transactions')::integer`)
       // A home without prepared transactions must get the request, so that it can refuse it with the remedy.
-      this.#places.limit = limit || PREPARED_TRANSACTIONS
+      this.#places.limit = Math.ceil((limit || PREPARED_TRANSACTIONS) * SHARE_OF_PLACES)
       const lane = { db, weight: 0 }
       this.#lanes.add(lane)
       for (const event of ['error', 'end']) db.once(event, () => this.#lanes.delete(lane))

@@ -117,6 +117,13 @@ it('refuses a changed request, and another text under the id of a transaction ev
   expect(await submit(randomUUID(), request)).toBe(NOT_SIGNED)
 })
 
+it('stores no refusal that the agent would take for a prepared transaction', async () => {
+  const [id, request] = [idOf('{}'), await seal(agent, '{}')]
+  await app.query(MIXED.submitSql, [id, request, '{"code": "0A000", "gid": "x"}'])
+  const stored = await value(agent, 'delete from meridian.mixed_request where id = $1 returning refusal', [id])
+  expect(stored).toEqual({ code: '0A000' })
+})
+
 it('accepts the key before the present one, and earlier ones only while a transaction can see them', async () => {
   const [text, id] = ['{}', idOf('{}')]
   const long = await database.connect()
