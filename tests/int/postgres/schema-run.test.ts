@@ -1,6 +1,8 @@
 import { systemClock } from '@meridian/loop'
 import { MigrationLogin, splitStatements } from '@meridian/postgres/migrations'
+import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { MigrationListener } from '../../../packages/postgres-proxy/src/migration/listener.ts'
 import { errorIn, queryOf } from '../../../packages/postgres/src/schema/run/wire.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startLoginRegions } from '../../support/postgres-login.ts'
@@ -126,6 +128,20 @@ describe('schema run', () => {
     expect(report).toMatchObject({ exit: 3, version: null, pauses: [{ outcome: 'rolled back' }] })
     expect(report.stderr).toMatch(/cannot commit or roll back in a migration.*SELECT partman.run_maintenance\(\)/)
     expect(await shop.everywhere('select count(*) from users')).toEqual(['1', '1'])
+  })
+
+  it.each([
+    ['migration-statement', { text: 'prepare w as delete from users' }],
+    ['migration-copy', { text: 'copy users from stdin', queryMode: 'extended' }],
+    ['migration-encoding', { text: 'set client_encoding = latin1' }],
+  ])('names the refusal %s in the detail of its error', async (name, statement) => {
+    using trips = new RoundTrips()
+    using near = await loginNearEu(trips)
+    await using listener = await MigrationListener.start(near.login)
+    const { host, port, password } = listener
+    const tool = new pg.Client({ host, port, password, user: 'tool', database: 'shop' }).on('error', () => {})
+    await tool.connect()
+    await expect(tool.query(statement)).rejects.toMatchObject({ code: '0A000', detail: `Reason: ${name}.` })
   })
 
   it('leads from the near database, needs few round trips to the far one, and reads only what it writes', async () => {

@@ -82,7 +82,7 @@ export class Conversation {
         const taken = isTooLong ? Promise.reject(tooLong()) : this.#take(type, fields, signal)
         await taken.catch(async (error: unknown) => {
           if (!(error instanceof SqlError) || error.code === SQLSTATE.protocolViolation) throw error
-          this.#add(await this.#session.refuse(error))
+          this.#add(await this.#session.refuse(error, error.reason))
         })
         if (type === CLIENT.query) await this.#sync()
       }

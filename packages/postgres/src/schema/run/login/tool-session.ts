@@ -61,11 +61,12 @@ export type Encode = (sql: string) => Buffer
 const complete = (tag: string): Buffer[] => [wireMessage('C', `${tag}\0`)]
 
 /** Builds an ErrorResponse message. An error of PostgreSQL keeps its SQLSTATE, and one of Meridian gets a fitting one. */
-function failure(error: unknown): Buffer {
+function failure(error: unknown, reason?: string): Buffer {
   const own = isMeridianError(error) || !/^[\dA-Z]{5}$/.test(String(codeOf(error)))
   const code = own ? (SQLSTATES[String(codeOf(error))] ?? '55000') : String(codeOf(error))
   const text = `${own ? 'meridian: ' : ''}${messageOf(error).replaceAll('\0', '')}`
-  const detail = own && code === NOT_SUPPORTED ? `D${reasonDetail('migration-statement')}\0` : ''
+  const name = own && code === NOT_SUPPORTED ? 'migration-statement' : reason
+  const detail = name === undefined ? '' : `D${reasonDetail(name)}\0`
   return wireMessage('E', `SERROR\0VERROR\0C${code}\0M${text}\0${detail}\0`)
 }
 
@@ -158,11 +159,15 @@ export class ToolSession {
     return this.#guarded(() => this.#lead.send(bytes))
   }
 
-  /** Returns an error response, and aborts any open transaction as a real error would, by sending invalid SQL to the lead. */
-  refuse(error: unknown): Promise<Buffer[]> {
+  /**
+   * Returns an error response, and aborts any open transaction as a real error would, by sending invalid SQL to the lead.
+   *
+   * @param reason the stable name of a refusal, for the error's detail
+   */
+  refuse(error: unknown, reason?: string): Promise<Buffer[]> {
     return this.#guarded(async () => {
       if (this.status === 'T') await this.#lead.send(queryOf('refused'))
-      return [failure(error)]
+      return [failure(error, reason)]
     })
   }
 
