@@ -13,14 +13,28 @@ import type { TcpCutter } from '@meridian/testkit'
 import pg from 'pg'
 import type { Client, QueryResult } from 'pg'
 import { PostgresProxy, Users } from '../../../packages/postgres-proxy/src/index.ts'
+import { ddlGuardStep } from '../../../packages/postgres/src/setup/install/ddl-guard.ts'
 import { proxyOf } from '../postgres-reads.ts'
 import { startPostgresRegions } from '../postgres-regions.ts'
 import type { PostgresRegions } from '../postgres-regions.ts'
 import type { Region, RoutingCase } from './case-file.ts'
 
 const DATABASE = 'routing'
-export const TENANT_TABLES = ['teams', 'accounts', 'cards', 'members', 'events', 'mails', 'labels', 'quotas', 'secrets']
+export const TENANT_TABLES = [
+  'teams',
+  'accounts',
+  'cards',
+  'members',
+  'events',
+  'mails',
+  'labels',
+  'quotas',
+  'guests',
+  'secrets',
+]
 export const GLOBAL_TABLES = ['people', 'ranks', 'audit']
+/** The application, the owner of its tables, and the superuser. */
+const LOGINS = ['app', 'meridian', 'postgres']
 const ROWS = `
   insert into people values (1, 'ann', 1), (2, 'bob', 57), (3, 'cat', null);
   insert into ranks values (1, 1), (2, 2);
@@ -29,6 +43,7 @@ const ROWS = `
   insert into members values (1, 1), (57, 2);
   insert into mails values (1, 1), (2, null), (57, 57);
   insert into quotas values (57, 0), (1, 0);
+  insert into guests values (57, 2);
   insert into secrets values (1, 'near'), (57, 'far')`
 /** Keeps the ids that `eu` generates apart from those of `us`, as interleaved sequences would. */
 const SEPARATE_IDS = `select setval(name, 1000000) from unnest('{audit_id_seq, teams_tenant_seq, events_id_seq}'::regclass[]) name`
@@ -89,6 +104,9 @@ export class CaseCluster {
     const cluster = new CaseCluster(stack, regions, await regions.us.database.connect('postgres'))
     for (const admin of [cluster.admin, await regions.eu.database.connect('postgres')])
       await admin.query('create schema statistics; create extension pg_stat_statements schema statistics')
+    // Only a superuser can install the guard against DDL, or create a replication origin.
+    await cluster.admin.query(ddlGuardStep('shop').sql)
+    await cluster.admin.query(`select pg_replication_origin_create('feed')`)
     for (const [at, { port }] of servers.entries()) await cluster.#tap(at === 0 ? 'us' : 'eu', `127.0.0.1:${port}`)
     return cluster
   }
@@ -97,7 +115,11 @@ export class CaseCluster {
   setOutage(outage: 'streams' | 'region' | undefined): void {
     this.#outage = outage
     this.regions.cutStreams('eu', outage !== undefined)
-    if (outage === 'region') [...this.#taps.values()][1]?.cutAll()
+    if (outage !== 'region') return
+    const [, tapOfEu] = this.#taps.values()
+    tapOfEu?.cutAll()
+    // The cut ends each session of `ask` that is in the database of `eu`.
+    this.#sessions.clear()
   }
 
   /** Runs one statement in a session without a tenant, which stays open for the next call. */
@@ -164,7 +186,7 @@ export class CaseCluster {
         if (event === 'statement routed' && this.#current) this.#current.route = Reflect.get(fields, 'reason')
       },
     }
-    const users = new Users(`"app" "${TEST_PASSWORD}"\n"meridian" "${TEST_PASSWORD}"`, 'users')
+    const users = new Users(LOGINS.map((user) => `"${user}" "${TEST_PASSWORD}"`).join('\n'), 'users')
     const wayTo = (address: string) => Promise.resolve({ via: this.#taps.get(address)?.address })
     const options = { log, users: () => users, statements: this.recorder, limits: { holdMs, drainMs: 0 } }
     const proxy = await proxyOf(this.#stack, this.regions, region, DATABASE, PostgresProxy, wayTo, options)

@@ -23,6 +23,7 @@ alter table mails replica identity full;
 create table labels (tenant bigint, mail int references mails, primary key (tenant, mail));
 -- No case commits a change of this table, so the row of tenant 57 always comes first.
 create table quotas (tenant bigint primary key, used int);
+create table guests (tenant bigint primary key, person bigint references people on delete cascade);
 create table secrets (tenant bigint primary key, body text);
 alter table secrets enable row level security;
 create policy own on secrets using (tenant = current_setting('app.tenant')::bigint);
@@ -42,6 +43,10 @@ create function read(query text, out result bigint) stable language plpgsql as '
 create function announce() returns void language sql as $$ select pg_notify('news', '') $$;
 
 create function write_audit(what text) returns void language sql as 'insert into audit (what) values (what)';
+
+create function audit_farewell() returns trigger language plpgsql
+  as $$ begin insert into audit (what) values ('farewell'); return old; end $$;
+create trigger farewell before delete on guests for each row execute function audit_farewell();
 
 create function enqueue() returns void language sql as $$ insert into jobs values ('mail') $$;
 
