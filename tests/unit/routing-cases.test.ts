@@ -8,27 +8,26 @@ import { expect, it } from 'vitest'
 import { CASES_FOLDER, readCaseFiles } from '../support/routing-cases/case-file.ts'
 import { PLACEMENTS } from '../support/routing-cases/placements.ts'
 
-/** The refusals and routes that a case cannot have, by what they need besides a placement and an application's SQL. */
-const WITHOUT_CASE: Readonly<Record<string, readonly string[]>> = {
-  'another client than a driver': ['protocol-version', 'replication-connection'],
-  'the login of a migration tool': ['migration-copy', 'migration-encoding', 'migration-statement'],
-  'a superuser': ['replication-origin', 'schema-change-in-one-database'],
-  'another schema or server configuration': [
-    'cascade-leaves-region',
-    'claims-after-reset',
-    'global-period-change',
-    'home-cannot-commit-mixed',
-    'owner-awaits-standby',
-    'tenant-write-at-home',
-    'type-oid',
-  ],
-  'an event while the statement runs': [
-    'needs-latest-rows',
-    'no-catalog',
-    'range-without-owner',
-    'row-may-be-moving',
-    'snapshot-before-copy',
-  ],
+/** The refusals that need more than a placement and SQL, each with the test file that asserts its name. */
+const WITHOUT_CASE: Readonly<Record<string, string>> = {
+  // These need another kind of connection.
+  'protocol-version': 'packages/postgres-proxy/src/proxy.int.test.ts',
+  'replication-connection': 'packages/postgres-proxy/src/proxy.int.test.ts',
+  'migration-copy': 'tests/int/postgres/schema-run.test.ts',
+  'migration-encoding': 'tests/int/postgres/schema-run.test.ts',
+  'migration-statement': 'tests/int/postgres/schema-run.test.ts',
+
+  // These need claims, a feature of PostgreSQL 18, or another configuration of a database.
+  'claims-after-reset': 'tests/int/postgres/claims.test.ts',
+  'global-period-change': 'packages/postgres/src/global/deletes.int.test.ts',
+  'home-cannot-commit-mixed': 'packages/postgres/src/mixed/requests.int.test.ts',
+  'owner-awaits-standby': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
+
+  // These need an event while the session runs.
+  'no-catalog': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
+  'range-without-owner': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
+  'row-may-be-moving': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
+  'snapshot-before-copy': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
 }
 
 const sourceOf = (path: string): string =>
@@ -41,11 +40,17 @@ it('every placement has cases, and no file has an unknown one', () => {
   expect(distinct(files.map(({ placement }) => placement))).toEqual(Object.keys(PLACEMENTS).toSorted())
 })
 
-it('every refusal and every route has a case, or is listed with what it needs', () => {
+it('every refusal and every route has a case, or is listed with another test', () => {
   const outcomes = cases.flatMap(({ steps }) => steps.map(({ outcome = '' }) => outcome))
   const covered = distinct(outcomes.flatMap((each) => /^(?:refused|us|eu): ([a-z-]+)/.exec(each)?.[1] ?? []))
-  expect([...covered, ...Object.values(WITHOUT_CASE).flat()].toSorted()).toEqual(
+  expect([...covered, ...Object.keys(WITHOUT_CASE)].toSorted()).toEqual(
     Object.keys({ ...REFUSALS, ...ROUTES }).toSorted(),
+  )
+})
+
+it.each(Object.entries(WITHOUT_CASE))('%s is named in %s', (name, path) => {
+  expect(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')).toMatch(
+    new RegExp(`(?:'|Reason: )${name}['.]`),
   )
 })
 

@@ -21,7 +21,7 @@ import { countMainThreadWork } from './testing/main-thread-work.ts'
 import { answers, bind, copyData, execute, isReady, NEVER, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
 import type { RunningProxy } from './testing/two-regions.ts'
-import { CLIENT, FLUSH, message, OPENING, packet } from './wire/messages.ts'
+import { CLIENT, errorFields, FLUSH, message, OPENING, packet } from './wire/messages.ts'
 import { Peer } from './wire/peer.ts'
 
 let regions: TwoRegions
@@ -71,8 +71,15 @@ describe('routing', () => {
     [{ options: '-c no_such_setting=1' }, '42704'],
     [{ password: 'wrong' }, '28P01'],
     [{ user: 'postgres' }, '28P01'],
-    [{ replication: 'database' }, '0A000'],
   ])('%j is refused with %s', (config, code) => expect(running.connect(config)).rejects.toMatchObject({ code }))
+
+  it('refuses a replication connection', async () => {
+    const config = { database: 'shop/1', replication: 'database' }
+    await expect(running.connect(config)).rejects.toMatchObject({
+      code: '0A000',
+      detail: 'Reason: replication-connection.',
+    })
+  })
 
   it('follows the setting, with its other settings and one connection for each region', async () => {
     const client = await running.connect({ database: 'shop' })
@@ -584,7 +591,6 @@ describe('logins', () => {
   it.each([
     ['a length of 2 GB', Buffer.of(0x7f, 0, 0, 0), 'E 08P01'],
     ['HTTP', Buffer.from('GET / HTTP/1.1\r\n\r\n'), 'E 08P01'],
-    ['protocol 2', packet(2 << 16, 'user', 'app', ''), 'E 0A000'],
     ['no user', packet(OPENING.version3, ''), 'E 28000'],
     ['a query instead of a password', Buffer.concat([startup(), query('select 1')]), 'E 08P01'],
     ['a long password', Buffer.concat([startup(), message(CLIENT.password, 'x'.repeat(3000))]), 'E 54000'],
@@ -592,6 +598,14 @@ describe('logins', () => {
     const peer = stranger(running.port)
     peer.socket.write(bytes)
     expect((await answers(peer)).slice(-2)).toEqual([error, 'closed'])
+  })
+
+  it('refuse protocol 2', async () => {
+    const peer = stranger(running.port)
+    peer.socket.write(packet(2 << 16, 'user', 'app', ''))
+    const fields = Object.fromEntries(errorFields(await peer.next(Infinity, NEVER)))
+    expect(fields).toMatchObject({ C: '0A000', D: 'Reason: protocol-version.' })
+    expect(await answers(peer)).toEqual(['closed'])
   })
 
   it('refuse plain text that comes with the request for TLS', async () => {

@@ -226,6 +226,16 @@ it('commits concurrent SERIALIZABLE transactions with different values, and leav
   expect(await regions.eu.sql(scratch)).toEqual([])
 })
 
+it('refuses a SERIALIZABLE transaction that claims values before and after RESET ALL', async () => {
+  const app = await (await startProxy('eu')).connect('shop/57')
+  for (const sql of ['begin isolation level serializable', take(57, 'before'), 'reset all']) await app.query(sql)
+  await expect(app.query(take(57, 'after'))).rejects.toMatchObject({
+    code: '0A000',
+    detail: 'Reason: claims-after-reset.',
+  })
+  await app.query('rollback')
+})
+
 it('lets the agent claim and free the values that one request to the home cannot carry', async () => {
   const eu = await (await startProxy('eu')).connect('shop/57')
   await eu.query(bulk(2_100))

@@ -3,6 +3,7 @@ import { switchChecks } from '@meridian/postgres'
 import { SeenStatements } from '@meridian/postgres/forecast'
 import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import type { Routes } from '../routes.ts'
 import { parseStatement, SYNC } from '../server-connection.ts'
 import { Exchange } from '../session/exchange.ts'
 import { answers, bind, execute, isReady, query, rawSession } from '../testing/raw-client.ts'
@@ -34,6 +35,17 @@ const connect = () => running.connect({ database: 'shop' })
 const away = () => running.connect({ database: 'shop/100' })
 const run = (sql: string): Buffer[] => [parseStatement('', sql), bind(''), execute()]
 const WEST = 'select body from notes where tenant = 100 and id = 2'
+
+/** Makes the east claim a complete copy, and waits until the proxy relies on that. */
+async function claimCompleteCopy(): Promise<void> {
+  const polled = { isOn: true, state: 'complete', ageMs: 0, isLeased: true, isUnread: false, purges: 0, receipts: {} }
+  const admin = await regions.east.database.connect('postgres')
+  await admin.query(
+    `create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb return '${JSON.stringify(polled)}'::jsonb`,
+  )
+  const app = await connect()
+  await waitFor('the copy lease', async () => (await failure(app, 'table notes')) === 'none')
+}
 
 describe('what each database has for itself', () => {
   it.each([
@@ -269,6 +281,72 @@ describe('without a complete copy, a session with a tenant', () => {
   })
 })
 
+describe('a statement that cannot be served now names the reason', () => {
+  const startHastyProxy = () => regions.startProxy({ limits: { holdMs: 1_500 } })
+  /** On a busy machine, the short hold can also end at another step. So this tries new sessions until one gets the refusal. */
+  const expectAfterHold = (hasty: RunningProxy, database: string, sql: string, name: string) =>
+    waitFor(`the refusal ${name}`, async () => {
+      const app = await hasty.connect({ database })
+      await expect(app.query(sql)).rejects.toMatchObject({ code: '57P03', detail: `Reason: ${name}.` })
+      return true
+    })
+
+  it('if the range of the home has no owner', async () => {
+    await using hasty = await startHastyProxy()
+    await waitFor('the first catalog', () => hasty.connect({ database: 'shop/100' }))
+    regions.announce({ ok: false, reason: 'leaderless', region: undefined })
+    onTestFinished(() => regions.moveTo('east'))
+    await expectAfterHold(hasty, 'shop/100', 'notify news', 'range-without-owner')
+  })
+
+  it('if the proxy cannot read a changed catalog', async () => {
+    await using hasty = await startHastyProxy()
+    await waitFor('the first catalog', () => hasty.connect({ database: 'shop' }))
+    const admin = await regions.east.database.connect('postgres')
+    const right = 'execute on function pg_get_function_sqlbody'
+    await admin.query(`revoke ${right} from public; create table public.unread ()`)
+    onTestFinished(async () => void (await admin.query(`grant ${right} to public; drop table public.unread`)))
+    await expectAfterHold(hasty, 'shop', 'table unread', 'no-catalog')
+  })
+
+  it('if the copy is late, and the commits of the owner wait for a standby', async () => {
+    const { agent } = regions.east
+    await agent.query(`select meridian.put_copy('', '', '{"state": "copying"}', meridian.next_version())`)
+    onTestFinished(async () => void (await agent.query('delete from meridian.copy')))
+    const [admin, writer] = [await regions.west.database.connect('postgres'), await regions.west.database.connect()]
+    const setStandby = async (name: string): Promise<void> => {
+      await admin.query(`alter system set synchronous_standby_names = '${name}'`)
+      await admin.query('select pg_reload_conf()')
+      await waitFor('the setting', async () => (await one(admin, 'show synchronous_standby_names')) === name)
+    }
+    onTestFinished(() => setStandby(''))
+    await setStandby('meridian_silent')
+    // The proxy cannot tell an open transaction from a commit that waits.
+    await writer.query('begin; select pg_current_xact_id()')
+    onTestFinished(() => writer.end())
+    await using hasty = await startHastyProxy()
+    await expectAfterHold(hasty, 'shop', WEST, 'owner-awaits-standby')
+  })
+
+  it('if its row is missing, and some tenants have no owner that could be asked', async () => {
+    const routes: Routes = {
+      route: (...args) => regions.route(...args),
+      replicas: (...args) => regions.replicas(...args),
+      subscribe: (listener) => regions.subscribe(listener),
+      homeKey: () => regions.homeKey(),
+      owners: () => [{ key: regions.homeKey(), holdsAll: false }],
+    }
+    await using proxy = await regions.startProxy({ routes })
+    const app = await proxy.connect({ database: 'shop' })
+    // Probes cannot serve a transaction that keeps its snapshot, so this one has to visit the owners.
+    await app.query('begin isolation level repeatable read')
+    await expect(app.query('select body from notes where id = 2')).rejects.toMatchObject({
+      code: '40001',
+      detail: 'Reason: row-may-be-moving.',
+    })
+  })
+})
+
 describe('without a complete copy, a session without a tenant', () => {
   it.each([
     ['select here() from people', [], 'east'],
@@ -375,14 +453,25 @@ describe('without a complete copy, a session without a tenant', () => {
     expect(outcome).toMatch(/^57P03 /)
   })
 
-  it('is refused a write that the fence leads from a complete copy to such an owner, and goes on', async () => {
-    // The east now claims a complete copy.
-    const polled = { isOn: true, state: 'complete', ageMs: 0, isLeased: true, isUnread: false, purges: 0, receipts: {} }
-    const admin = await regions.east.database.connect('postgres')
-    await admin.query(`set session_replication_role = replica; insert into public.notes values (100, 2, 'west');
-      create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb return '${JSON.stringify(polled)}'::jsonb`)
+  it('has to repeat a transaction whose snapshot is older than the copy', async () => {
     const app = await connect()
-    await waitFor('the copy lease', async () => (await failure(app, 'table notes')) === 'none')
+    await app.query('begin isolation level repeatable read')
+    await app.query('select from notes where tenant = 1')
+    await claimCompleteCopy()
+    await expect(app.query('table notes')).rejects.toMatchObject({
+      code: '40001',
+      detail: 'Reason: snapshot-before-copy.',
+    })
+    await app.query('rollback; begin isolation level repeatable read')
+    expect(await failure(app, 'table notes')).toBe('none')
+    await app.end()
+  })
+
+  it('is refused a write that the fence leads from a complete copy to such an owner, and goes on', async () => {
+    const admin = await regions.east.database.connect('postgres')
+    await admin.query(`set session_replication_role = replica; insert into public.notes values (100, 2, 'west')`)
+    await claimCompleteCopy()
+    const app = await connect()
     for (const values of [[], ['west']]) {
       const write = `update notes set body = 'lost' where body = ${values.length > 0 ? '$1' : `'west'`}`
       expect(await failure(app, write, values)).toMatch(/^0A000 .* the database that owns what this transaction writes/)

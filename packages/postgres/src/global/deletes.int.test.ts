@@ -13,6 +13,7 @@ import { foreignKeyFindings } from '../setup/check/foreign-key-findings.ts'
 import { install } from '../setup/install/install.ts'
 import { uninstall } from '../setup/install/uninstall.ts'
 import { closeShard, endLeases, freezeShard, openShard, removeShard } from '../stored/fence/fence.ts'
+import { START_CHECKER } from '../stored/global/reference-check-sql.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
 import { ASSERT_TOMBSTONES } from '../stored/global/tombstone-sql.ts'
 import { readInstallation } from '../stored/installation.ts'
@@ -255,6 +256,23 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
     expect(await foreignKeyFindings(agent, relations, installation, [])).toMatchObject([
       { subject: 'deals', message: expect.stringContaining('has a period') as string },
     ])
+  })
+
+  it.runIf(programs.major >= 18)('only lets a period grow if the home lacks tenants that can refer to it', async () => {
+    const { agent, app } = await owning(
+      HOME,
+      `create table prices (plan int4range, valid int4range, primary key (plan, valid without overlaps));
+       create table deals (tenant int primary key, plan int4range, valid int4range, foreign key (plan, period valid) references prices);
+       insert into prices values ('[1,1]', '[0,10)')`,
+      { tables: ['deals'], global: ['prices'] },
+    )
+    await agent.query(START_CHECKER)
+    for (const sql of [`update prices set valid = '[0,5)'`, 'delete from prices'])
+      await expect(app.query(sql), sql).rejects.toMatchObject({
+        code: '0A000',
+        detail: 'Reason: global-period-change.',
+      })
+    expect(await outcome(app, `update prices set valid = '[0,20)'`)).toBe('ok')
   })
 
   it('does not commit if the lease ends while it tries the cascade', async () => {

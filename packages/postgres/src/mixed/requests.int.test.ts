@@ -1,6 +1,6 @@
 import { createHash, createHmac, randomBytes, randomUUID } from 'node:crypto'
 import { waitFor } from '@meridian/testkit'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { seal as sealText, unsealed } from '../db/password-logs.ts'
@@ -176,6 +176,18 @@ async function apply(table: string, row: object, more: object = {}, schema = 'pu
   await agent.query('rollback')
   return code
 }
+
+it('is refused by a home whose agents have not created a secret', async () => {
+  await agent.query('begin; set local meridian.will_prepare = on; delete from meridian.mixed_secret')
+  onTestFinished(async () => void (await agent.query('rollback')))
+  await expect(
+    agent.query('select meridian.prepare_mixed(gen_random_uuid(), $1)', [{ changes: [] }]),
+  ).rejects.toMatchObject({
+    code: '0A000',
+    detail: 'Reason: home-cannot-commit-mixed.',
+    hint: expect.stringContaining('Upgrade all agents.'),
+  })
+})
 
 it('changes only global rows at the home', async () => {
   expect(await apply('mails', { id: '1', tenant: null })).toBe('ok')
