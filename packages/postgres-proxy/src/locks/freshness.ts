@@ -1,6 +1,10 @@
 // Lets the holder of an advisory lock read all that the previous holder has committed. The lock is granted at the home, the
-// database that owns the global tables, but the holder may read replicated copies in another database. Without a wait, two
-// sessions that increment a counter under the lock could both read the same value from their regions' copies.
+// database that owns the global tables (those that belong to no tenant). But the holder may read a copy, the logically
+// replicated rows in another database. Without a wait, two sessions that increment a counter under the lock could both read the
+// same value from their regions' copies.
+//
+// Each session has one `Freshness`. `held-locks.ts` reports each granted lock to it, and `session-locks.ts` calls `judge`
+// before each further statement while the session holds a lock.
 
 import { systemClock } from '@meridian/loop'
 import { RUN } from '../routing/admission.ts'
@@ -30,11 +34,14 @@ interface Grant {
  */
 export class Freshness {
   #grant: Grant | undefined
-  /** A grant that cannot affect the running transaction, whose snapshot is older, as it would be in one PostgreSQL. */
+  /**
+   * A grant that counts only from the next transaction on. The running one keeps its older snapshot, as it would in a single
+   * PostgreSQL.
+   */
   #deferred: Grant | undefined
   #waitingSinceMs: number | undefined
 
-  /** A copy must have all commits from before this time. */
+  /** The time of the last grant. The session may read only a copy that has all commits from before it. */
   get floorMs(): number {
     return this.#grant?.atMs ?? -Infinity
   }
@@ -71,6 +78,8 @@ export class Freshness {
     const lacksTenantRows = view !== undefined && view.leasedAtMs < grant.atMs && hasCopyLease(view)
     if (!lacksGlobalRows && !lacksTenantRows) return RUN
     const { sql = '', shape } = statement
+    // A statement that may begin a REPEATABLE READ or SERIALIZABLE transaction always waits, because waiting after its snapshot
+    // would not help. `isAtomic` marks a single query or data change, and `begins` a text that starts with BEGIN.
     const precedesSnapshot =
       !shape.isAtomic &&
       ((shape.begins && grant.settings.keepsSnapshotByDefault) || /repeatable|serializable/i.test(sql))
@@ -81,6 +90,7 @@ export class Freshness {
   }
 }
 
+/** Whether a statement uses a global table, or the proxy cannot tell which tables it uses (`isOpaque`). */
 function mayReadGlobalRows({ destinations, server }: SessionContext, statement: Statement): boolean {
   const analysis = destinations.catalog.analyze(statement, server)?.analysis
   return analysis === undefined || analysis.isOpaque || analysis.touches.has('global')

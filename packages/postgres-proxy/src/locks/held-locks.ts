@@ -1,7 +1,11 @@
-// Manages the advisory locks of one client session. So that all regions share them, the proxy takes them on a second connection
-// (`lock-connection.ts`) to the home, the database that owns the global tables. A lock statement is a SELECT that only takes or
-// releases such locks. The journal lists a transaction's lock statements with their outcomes: if the proxy runs the transaction
-// again in another database, they get those outcomes, and no lock is taken twice.
+// Manages the advisory locks of one client session. So that all regions share them, the proxy takes them on a second
+// connection, the lock connection, to the home: the database that owns the global tables. This file opens that connection on
+// demand, runs lock statements on it, and releases the locks when the session's transaction or the session ends.
+// `session-locks.ts`, which handles the client's messages, is the main caller.
+//
+// A lock statement is a SELECT that only takes or releases advisory locks. The journal lists a transaction's lock statements
+// with their outcomes: if the proxy runs the transaction again in another database, they get those outcomes, and no lock is
+// taken twice. `session.server` is the session's own connection, and `session.exchange` tracks what is unanswered on it.
 
 import { systemClock } from '@meridian/loop'
 import { RUN } from '../routing/admission.ts'
@@ -16,9 +20,13 @@ import type { LockRequest } from './lock-connection.ts'
 import { awaitHome, NO_HOME, superviseWait } from './lock-wait.ts'
 import type { Release } from './releases.ts'
 
+/** A statement that runs this long is checked for a deadlock with its own session's locks. */
 const DEADLOCK_AFTER_MS = 1000
 
-/** The session never outlives its locks, and they are not released while one of its statements can still commit. */
+/**
+ * Keeps two rules: a session that loses its locks is ended, and the locks are not released while one of the session's
+ * statements can still commit.
+ */
 export class HeldLocks {
   readonly freshness = new Freshness()
   journal = new Journal()
@@ -26,6 +34,7 @@ export class HeldLocks {
   isDeadlocked = false
   readonly #session: SessionContext
   #connection: LockConnection | undefined
+  /** When `judge` was last called, which stands for the start of the session's running statement. */
   #sentAtMs = 0
 
   constructor(session: SessionContext) {
@@ -36,7 +45,7 @@ export class HeldLocks {
     return this.#connection?.isHolding === true
   }
 
-  /** Whether the session's statements can concern the lock connection. */
+  /** Whether the lock connection holds a lock, has run a statement of this transaction, or is busy. */
   get isInUse(): boolean {
     return this.isHolding || !this.journal.isEmpty || this.#connection?.work !== undefined
   }
@@ -61,7 +70,7 @@ export class HeldLocks {
     const reason = await superviseWait(session, connection, request.settings, signal)
     const { outcome = reason ?? NO_HOME, savepoint } = await running
     const home = session.destinations.find(session.destinations.homeKey)
-    // Without an outcome in the journal, the statement runs again, at the new home.
+    // The home has moved meanwhile. No outcome is added to the journal, so the caller runs the statement again at the new home.
     if (outcome === NO_HOME && typeof home !== 'string' && home.clientAddress !== connection.address) return
     const isCanceled = outcome instanceof SqlError && outcome.code === SQLSTATE.canceled
     this.journal.add({ request: request.messages, outcome: isCanceled ? (reason ?? outcome) : outcome, savepoint })
@@ -72,7 +81,7 @@ export class HeldLocks {
       this.freshness.noteGrant(connection.lsn, request.settings)
   }
 
-  /** Releases what a statement in the session's own database would have released in one PostgreSQL. */
+  /** Repeats on the lock connection what a statement of the session's own connection, such as ROLLBACK TO, does to locks. */
   follow(release: Release): void {
     // `releases.ts` reports `SELECT pg_advisory_unlock_all()` under its command tag, `SELECT 1`.
     if (release.tag === 'DISCARD ALL' || release.tag === 'SELECT 1')
@@ -81,7 +90,10 @@ export class HeldLocks {
     if (savepoint !== undefined) this.#connection?.release(`rollback to ${savepoint}`)
   }
 
-  /** Returns the release of the transaction's locks, for which its last responses wait. Undefined if there is nothing to do. */
+  /**
+   * Returns a function that releases the transaction-level locks, or undefined if there is nothing to do. `session/commit.ts`
+   * awaits it before the client gets the transaction's last responses.
+   */
   commitWait(): (() => Promise<void>) | undefined {
     const connection = this.#connection
     if (connection === undefined || (!connection.isInTransaction && connection.work === undefined)) return undefined
@@ -134,6 +146,10 @@ export class HeldLocks {
       .then(() => events.onResume())
   }
 
+  /**
+   * Returns the lock connection, once its database has proven to be the home. Opens a new one if necessary, and tries for
+   * `holdMs`, the time for which the proxy lets a session wait.
+   */
   async #connect(signal: AbortSignal): Promise<LockConnection> {
     const session = this.#session
     const { options } = session.upstream

@@ -1,6 +1,7 @@
 // A session's second connection, which holds its advisory locks at the home, the database that owns the global tables. Sessions
 // of all regions take their locks there, so that `pg_advisory_lock(1)` excludes them all. A lock statement is a SELECT that
-// only takes or releases such locks; `session-locks.ts` diverts it to this connection.
+// only takes or releases such locks. `session-locks.ts` diverts it from the session's own connection, and `held-locks.ts` opens
+// this connection and runs the statement on it.
 
 import { systemClock, unlessAborted } from '@meridian/loop'
 import { PROXY_SESSIONS } from '@meridian/postgres'
@@ -16,14 +17,16 @@ import { CLIENT, errorOf, message, SERVER } from '../wire/messages.ts'
 import type { Outcome } from './journal.ts'
 import type { LockSettings } from './lock-settings.ts'
 
-/** A connection without locks stays open so long, because a login takes six round trips, ms. */
+/** How long a connection without locks stays open, ms. Keeping it saves the six round trips of a login. */
 const IDLE_MS = 10_000
 const MESSAGE_BYTES_MAX = 1024 * 1024
 /**
- * The locks are a lease. The home ends the connection after `timeoutMs` without a message, so that a lost proxy blocks nobody.
- * The proxy relies on them for `trustMs` after it has sent a message that was answered. It gives them up when a ping stays
- * unanswered for `answerMs`. The rest of the timeout lets a statement that was already sent end or be canceled.
- * The timeout ends before the takeover of a lost region, and about when the agents end that proxy's other sessions.
+ * The locks are a lease: they end unless the proxy keeps pinging the home, so that a lost proxy blocks nobody.
+ * - `timeoutMs`: the home ends the connection after this time without a message. That is before another region takes over from
+ *   a lost one, and about when the databases' agents end the lost proxy's other sessions.
+ * - `trustMs`: the proxy relies on the locks for this time after it has sent a message that was answered. The rest of the
+ *   timeout lets a statement that was already sent end or be canceled.
+ * - `answerMs`: the proxy gives the locks up when a ping stays unanswered for this time.
  */
 const LEASE = { timeoutMs: 8_500, trustMs: 6_000, answerMs: 6_000, pingEveryMs: 500 }
 const SETTINGS = Object.entries({
@@ -54,6 +57,7 @@ export class LockConnection {
   lsn = 0
   readonly #server: ServerConnection
   readonly #options: PermitOptions
+  /** Runs one round trip under a time limit. */
   readonly #step: Step
   readonly #onLoss: (why: string) => void
   readonly #subscription: Disposable
@@ -116,8 +120,9 @@ export class LockConnection {
   }
 
   /**
-   * Whether the locks are certainly still held, and a recent poll (a read lease) proves that no other database has become the
-   * home. If not, this asks for the missing proof.
+   * Whether the locks are certainly still held, and this database is certainly still the home. An answered ping proves the
+   * first. A read lease, the short-lived result of polling the database for what it owns, proves the second. If a proof is
+   * missing, this starts the ping or the poll, and returns false.
    */
   isAtHome(): boolean {
     if (this.isHolding && this.#work === undefined && systemClock.nowMs() - this.#confirmedAtMs > LEASE.trustMs) {
@@ -144,6 +149,8 @@ export class LockConnection {
     const begins = takesTransactionLock && !isAlone && !this.isInTransaction
     this.isInTransaction ||= begins
     const savepoint = this.isInTransaction ? `before_${++this.#savepoints}` : undefined
+    // The preparation switches the timeouts off, and then applies the client's settings, which include its `lock_timeout`. The
+    // proxy enforces `statement_timeout` itself (`lock-wait.ts`).
     const before = [
       statement(SET, ...timeoutsOf(this.#server).map((name) => [name, '0']), ...settings.copied),
       ...(begins ? [statement('begin', [])] : []),

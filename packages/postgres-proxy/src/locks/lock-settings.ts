@@ -20,11 +20,11 @@ const HAS_OWN_LOCKS = `exists (select from pg_catalog.pg_locks where locktype = 
 const CURRENT = COLUMNS.map((name) => `pg_catalog.current_setting('${name}')`).join(', ')
 
 export interface LockSettings {
-  /** The session shares its locks only with the sessions in its own database. */
+  /** `meridian.regional` includes `locks`, so the session shares its locks only with the sessions in its own database. */
   readonly isRegional: boolean
   /** The session's own connection holds an advisory lock. */
   readonly hasOwnLocks: boolean
-  /** Whether the present transaction, and a transaction by default, reads a single snapshot. */
+  /** Whether the isolation level is REPEATABLE READ or SERIALIZABLE: that of the present transaction, and the session's default. */
   readonly keepsSnapshot: boolean
   readonly keepsSnapshotByDefault: boolean
   /** 0 means no limit. */
@@ -34,7 +34,12 @@ export interface LockSettings {
   readonly copied: readonly (readonly string[])[]
 }
 
-/** Asks the session's database, inside the client's transaction if one is running. No response may be outstanding. */
+/**
+ * Queries the session's database for the settings, inside the client's transaction if one is running. `session-locks.ts` calls
+ * this when the database has answered all earlier messages.
+ *
+ * @param mayHaveOwnLocks false saves the search in `pg_locks`
+ */
 export async function readLockSettings(session: SessionContext, mayHaveOwnLocks: boolean): Promise<LockSettings> {
   const { server, exchange } = session
   const sql = `select ${mayHaveOwnLocks ? HAS_OWN_LOCKS : 'false'}, ${CURRENT}, * from (${SETTINGS_SQL}) settings`
@@ -48,6 +53,7 @@ export async function readLockSettings(session: SessionContext, mayHaveOwnLocks:
       throw error
     })
   const [hasOwnLocks, defaultIsolation = '', statementTimeout = '0', deadlockTimeout = '1s', ...values] = row
+  // The last columns come from `SETTINGS_SQL`, the router's query for the session's settings. `ReadSettings` parses them.
   const ofReads = new ReadSettings()
   ofReads.note(values.slice(COPIED.length))
   return {

@@ -1,14 +1,16 @@
 // Finds the statements that release advisory locks as a side effect. `ROLLBACK TO` releases the transaction-level locks that
 // were taken since its savepoint, and the reset query of a connection pool releases all session-level locks. The proxy holds a
-// session's locks on a second connection, so it has to repeat these releases there.
+// session's locks on a second connection, so it has to repeat these releases there. `session-locks.ts` calls `releasesIn`
+// before it sends a statement of such a session.
 
 import { sqlTokens } from '@meridian/postgres/statements'
 import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
 
 /**
- * A release, which the proxy repeats when the session's database reports this command tag, and so has run the statement.
- * `SELECT 1` is the tag of `SELECT pg_advisory_unlock_all()`, which returns one row.
+ * A statement that releases locks, or changes the savepoints that a later ROLLBACK TO refers to. The proxy acts on it when the
+ * session's database reports this command tag, and so has run it. `SELECT 1` is the tag of `SELECT pg_advisory_unlock_all()`,
+ * which returns one row.
  */
 export interface Release {
   readonly tag: 'SAVEPOINT' | 'RELEASE' | 'ROLLBACK' | 'DISCARD ALL' | 'SELECT 1'
@@ -23,11 +25,14 @@ const WITHOUT_RESULT = /^(?:set|reset|close|unlisten|deallocate|discard|rollback
 /**
  * Returns a text's statements that concern advisory locks, in order. `unread` means that the text is too long, and `unlocks`
  * that it calls an unlock function in a way that another connection cannot repeat.
+ *
+ * @param backslashes whether `standard_conforming_strings` is off
  */
 export function releasesIn({ sql = '', shape }: Statement, backslashes: boolean): Release[] | 'unread' | 'unlocks' {
   const mayUnlock = /advisory_unlock/i.test(sql)
   if (!mayUnlock && (shape.isAtomic || !MAY_RELEASE.test(sql))) return []
   if (sql.length > TEXT_BYTES_MAX) return mayUnlock ? 'unlocks' : 'unread'
+  // Split the text into statements, each a list of its names and punctuation. Any other token, such as a literal, becomes `?`.
   const statements: string[][] = [[]]
   for (const { kind, text } of sqlTokens(sql, backslashes)) {
     if (kind === 'sign' && text === ';') statements.push([])

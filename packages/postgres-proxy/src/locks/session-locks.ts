@@ -1,13 +1,25 @@
-// Each region's database has its own advisory locks, so sessions in two regions could both get `pg_advisory_lock(1)`. The proxy
-// therefore runs a lock statement, which only takes or releases such locks, on a second connection to the home, the database
-// that owns the global tables. A session at the home does so too: its transaction may be rolled back and replayed at a
-// tenant's owner, and has to keep its locks meanwhile. While one database owns all tenants, there is no second connection.
+// Makes advisory locks work across regions. Each region's database has its own locks, so sessions in two regions could both get
+// `pg_advisory_lock(1)`. The proxy therefore runs a lock statement, a SELECT that only takes or releases such locks, on a
+// second connection. This lock connection goes to the home, the database that owns the global tables (those without a tenant).
+// While one database owns all tenants, there is no second connection.
 //
-// The session's own database parses and binds a lock statement, but never executes it. It gets a placeholder that does
-// nothing, and the home's responses replace the response to that.
+// The session's own database parses and binds a lock statement, but never executes it. Instead of the Query or Execute, it gets
+// a placeholder that does nothing, and the home's responses replace the placeholder's response. So the client gets all
+// responses in order. The session calls these methods for a lock statement:
+// 1. `prepare` recognizes the statement, and makes it wait for earlier releases.
+// 2. The router, which chooses each statement's database, calls `askSettings`. It then calls `runAtHome`, or `noteRunsHere` if
+//    the lock stays on the session's own connection.
+// 3. The lock connection runs a Query at once, and a Bind when its Execute reaches `admitExecute`.
+// 4. The session sends `placeholder` to its own database, and calls `sent`.
+// 5. `substitute` replaces the placeholder's response.
+// The methods of steps 1 to 3 return an `Admission`: the message may go on (`RUN`), fails, or waits and is then offered again.
+// `AGAIN` waits until all earlier messages are answered, and `INCOMPLETE` until the rest of the message has arrived.
 //
-// A journal (`journal.ts`) keeps the outcomes of the transaction's lock statements. A replay, which runs the transaction again
-// in another database, gets those outcomes instead of taking the locks twice.
+// In a replay, the proxy rolls a transaction back, and runs it again in the database that owns its tenant. The transaction has
+// to keep its locks meanwhile, which is why even a session at the home uses a lock connection.
+//
+// A journal (`journal.ts`) keeps the outcomes of the transaction's lock statements, so that a replay does not take the locks
+// twice. `journal.next` is the outcome of the current lock statement, and is undefined until that has run.
 
 import { refusal } from '@meridian/postgres/routing'
 import type { LockStatement } from '@meridian/postgres/statements'
@@ -31,6 +43,10 @@ import { lockStatementOf } from './lock-statement.ts'
 import { releasesIn } from './releases.ts'
 import type { Release } from './releases.ts'
 
+/**
+ * The placeholders: an empty Query replaces a Query, and the Close of a portal that the client does not use replaces an
+ * Execute.
+ */
 const EMPTY_QUERY = message(CLIENT.query, '')
 const CLOSE_NOTHING = message(CLIENT.close, `P${OWN_STATEMENT}`)
 const NO_MORE_ROWS = message(SERVER.commandComplete, 'SELECT 0')
@@ -47,7 +63,9 @@ const UNREPORTED = new SqlError(
 
 /** What a Query or a portal does when it is executed. */
 interface Action {
+  /** Set for a lock statement: what the lock connection has to run. */
   readonly request?: LockRequest
+  /** Set for a text, such as ROLLBACK TO, that the session's own database runs, and whose effect on locks must be repeated. */
   readonly releases?: readonly Release[]
   /** The responses that the client gets, once they are known. */
   readonly responses?: Buffer
@@ -55,17 +73,25 @@ interface Action {
 
 /** Takes a session's lock statements out of its messages, and puts their results into its responses. */
 export class SessionLocks {
+  /** The lock connection, with the locks that it holds and the journal. */
   readonly held: HeldLocks
   readonly #session: SessionContext
+  /** The action of each bound portal that concerns locks, by the portal's name. */
   readonly #portals = new Map<string, Action>()
-  /** What is known about the client's current message. `ran` is its request, once the lock connection has had that. */
+  /**
+   * What is known about the client's current message, kept across its waits until it is sent. `ran` is set when its request is
+   * handed to the lock connection.
+   */
   #current: { settings?: LockSettings; action?: Action; portal?: string; ran?: LockRequest } | undefined
   #statement: LockStatement | undefined
   /** The responses that will replace that of the placeholder. */
   #responses: Buffer | undefined
-  /** The releases that wait for their command tags. */
+  /** The releases of the last sent text. Each is repeated on the lock connection when its command tag shows that it has run. */
   #releases: Release[] = []
-  /** Whether the session's own connection has run a lock statement: ever, and in this transaction. */
+  /**
+   * Whether the session's own connection has taken a lock with a lock statement: ever, and in this transaction. In the second
+   * case the transaction is bound to its database, because a replay would release the lock.
+   */
   #hasLockedHere = false
   #isTransactionBound = false
 
@@ -93,6 +119,7 @@ export class SessionLocks {
     return settings && (settings.isRegional || settings.hasOwnLocks) && this.held.journal.next === undefined
   }
 
+  /** When the session last got a lock. Its reads of replicated rows must miss no commit from before that time. */
   get floorMs(): number {
     return this.held.freshness.floorMs
   }
@@ -102,7 +129,10 @@ export class SessionLocks {
     return !this.held.journal.isEmpty
   }
 
-  /** What to send in place of the message that has just been admitted, if the lock connection has answered that. */
+  /**
+   * The message to send in place of the client's current one. Undefined unless that is a lock statement whose responses are
+   * known.
+   */
   get placeholder(): Buffer | undefined {
     if (this.#current?.action?.responses === undefined) return undefined
     return this.#session.client.reader.type === CLIENT.query ? EMPTY_QUERY : CLOSE_NOTHING
@@ -114,7 +144,9 @@ export class SessionLocks {
   }
 
   /**
-   * Makes the current Query or Bind wait until the session's locks allow it to be routed, and notes the locks that it releases.
+   * Called for each Query or Bind before it is routed. Makes it wait while earlier releases are running, while it is uncertain
+   * that the session still has its locks, and while its database may lack commits of the lock's previous holder. Also notes
+   * which locks the statement will release.
    */
   prepare(statement: Statement): Admission {
     const [session, { held }] = [this.#session, this]
@@ -127,11 +159,14 @@ export class SessionLocks {
     const releases = releasesIn(statement, session.server.parameters.get('standard_conforming_strings') === 'off')
     if (releases === 'unlocks' && held.isHolding)
       return { kind: 'refuse', error: refusalError(refusal('locks-are-split')) }
+    // The text could not be read in full, so it may hide savepoints. The transaction then keeps its locks until it ends.
     if (typeof releases === 'string') held.journal.forgetSavepoints()
     else if (releases.length > 0) {
       if (!session.exchange.isAnswered) return AGAIN
       current.action = { releases }
     }
+    // The session is placed if it is in the right database: its transaction has a permit (the right to run there), or could get
+    // one now. Otherwise the session moves first, and this method is called again.
     const isPlaced = session.transaction.permit !== undefined || session.upstream.isSettled
     return held.isHolding && isPlaced ? held.freshness.judge(session, statement) : RUN
   }
@@ -139,6 +174,7 @@ export class SessionLocks {
   /** Makes the current lock statement wait for the settings that decide where it runs. */
   askSettings(): Admission {
     const [session, current] = [this.#session, (this.#current ??= {})]
+    // `homeUsedAt` is set if another kind of statement may have taken a lock on the session's own connection.
     const mayHaveOwnLocks = this.#hasLockedHere || session.homeUsedAt !== undefined
     const until = async (): Promise<void> => void (current.settings = await readLockSettings(session, mayHaveOwnLocks))
     return { kind: 'wait', until }
@@ -152,6 +188,7 @@ export class SessionLocks {
     const whole = this.#session.client.reader.whole(STATEMENT_BYTES_MAX)
     if (whole === undefined) return INCOMPLETE
     if (whole[0] === CLIENT.query) return this.#execute({ ...lock, settings, messages: Buffer.from(whole) })
+    // The lock connection lacks the client's prepared statement, so it gets the text and the parameters under empty names.
     const bind = message(CLIENT.bind, '', '', splitBind(new Fields(whole)).values)
     current.action = { request: { ...lock, settings, messages: Buffer.concat([parseStatement('', sql, types), bind]) } }
     return RUN
@@ -171,6 +208,7 @@ export class SessionLocks {
     const action = this.#portals.size === 0 ? undefined : this.#portals.get(this.#portal())
     if (action === undefined) return undefined
     if (!session.exchange.isAnswered) return AGAIN
+    // In a failed transaction no lock is taken: the session's own database gets the Execute, and rejects or skips it.
     if (session.hasFailed && action.releases === undefined) return RUN
     this.#current = { ...this.#current, action, portal: this.#portal() }
     const { request } = action
@@ -183,7 +221,12 @@ export class SessionLocks {
     return this.#execute({ ...request, messages })
   }
 
-  /** Notes that the client's current message has been sent. @param isRefused a message that must fail was sent in its place */
+  /**
+   * Notes that the client's current message has been sent. A Bind stores its action under its portal. After a Query or an
+   * Execute, the action's responses and releases wait for the database's response.
+   *
+   * @param isRefused the proxy has refused the message, and has sent one that must fail in its place
+   */
   sent(isRefused: boolean): void {
     if (this.#current === undefined) return
     if (isRefused) this.#checkReported()
@@ -204,7 +247,10 @@ export class SessionLocks {
     this.#releases = [...(action.releases ?? [])]
   }
 
-  /** Replaces the database's current message if it answers a placeholder, or the cancel request that has ended a deadlock. */
+  /**
+   * Called for each message of the session's own database. Replaces the placeholder's response by the home's responses. If the
+   * proxy has canceled a statement to end a deadlock, it also replaces the error "canceled" by a deadlock error.
+   */
   substitute(reader: MessageReader): void {
     if (this.held.isDeadlocked && reader.type === SERVER.error) {
       const whole = reader.peek(reader.size)
@@ -212,6 +258,8 @@ export class SessionLocks {
       if (whole !== undefined && errorOf(whole).code === SQLSTATE.canceled)
         reader.replace(errorResponse('ERROR', DEADLOCK))
     }
+    // `exchange.oldest` is the type of the oldest unanswered message. If that is a Close, the response belongs to the client's
+    // own.
     if (this.#responses === undefined || this.#session.exchange.oldest === CLIENT.close) return
     if (reader.type !== SERVER.emptyQuery && reader.type !== SERVER.closeComplete) return
     reader.replace(this.#responses)
@@ -233,7 +281,10 @@ export class SessionLocks {
     this.held.journal.rewind()
   }
 
-  /** Called whenever the session's database is idle, which it also is while a transaction's first statement waits. */
+  /**
+   * Ends the transaction's use of locks. The session calls this whenever its database is idle. That also happens while a
+   * transaction's first statement is still waiting, and then nothing is done.
+   */
   finish(): void {
     const { transaction, phase } = this.#session
     if (this.#current !== undefined && !transaction.hasSent && phase.name !== 'aborted') return
@@ -242,7 +293,10 @@ export class SessionLocks {
     this.held.endTransaction()
   }
 
-  /** Runs a request on the lock connection, unless the journal has its outcome. */
+  /**
+   * Runs a request on the lock connection, unless the journal has its outcome. So a lock statement normally comes here twice:
+   * the first call waits while the home runs it, and the second finds the outcome. In a replay, the first call finds it.
+   */
   #execute(request: LockRequest): Admission {
     const [current, entry] = [(this.#current ??= {}), this.held.journal.next]
     current.action = { request }

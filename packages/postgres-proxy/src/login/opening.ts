@@ -1,6 +1,7 @@
 // Reads the first packets of a client's connection: the request for TLS, and then a StartupMessage or a CancelRequest. The
-// database name is a keyspace (the name of a sharded database), optionally with a tenant, as in `shop/42`. A setting such as
-// `meridian.key` can name the tenant too.
+// proxy (`proxy.ts`) and the endpoint for migration tools (`migration/listener.ts`) call `readOpening` for each new connection,
+// before authentication. The database name is a keyspace (the name of a sharded database), optionally with a tenant, as in
+// `shop/42`. A setting such as `meridian.key` can name the tenant too.
 
 import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
@@ -15,6 +16,7 @@ export const OPENING_BYTES_MAX = 10_000
 export const ALPN = ['postgresql']
 /** The first byte of a TLS handshake. No length of an opening packet begins with it. */
 const TLS_HANDSHAKE = 0x16
+/** Matches `-c name=value` or `--name=value` in the startup parameter `options`. */
 const OPTION = /(?:^|\s)(?:-c\s*|--)([\w.]+)=((?:\\.|[^\s\\])*)/gs
 
 export interface CancelRequest {
@@ -37,6 +39,7 @@ export interface Startup {
 /**
  * Reads what a new connection wants, and starts TLS if it asks.
  *
+ * @param keyNames the settings that can name the tenant
  * @throws SqlError for the client; Error if the connection closes
  */
 export async function readOpening(
@@ -53,6 +56,7 @@ export async function readOpening(
     })
   const asked = new Set<number>()
   const [first] = await client.until(() => reader.peek(1), signal)
+  // With `sslnegotiation=direct`, the client starts the handshake without an SSLRequest. TLS must get the bytes already read.
   if (first === TLS_HANDSHAKE && tls !== undefined) {
     const hello = reader.peek(reader.unread)
     reader.take(reader.unread)
@@ -80,8 +84,8 @@ export async function readOpening(
 }
 
 /**
- * Silently closes the connection of a client that sends Terminate before its login, as node-postgres does. It listens for no
- * error any more, and one would end its process.
+ * Silently closes the connection of a client that sends Terminate before its login, as node-postgres does. That driver has
+ * stopped listening for errors by then, so an ErrorResponse would crash the client's process.
  *
  * @throws Error when the connection has closed
  */

@@ -1,5 +1,6 @@
 // The server side of PostgreSQL's wire protocol for a schema migration tool, such as Flyway. The tool connects to a temporary
-// endpoint of Meridian as if that were one database. Each of its statements goes to a `ToolSession` (in
+// endpoint of Meridian (the "migration login" of `meridian schema run`) as if that were one database. `listener.ts` logs the
+// tool in, and runs a `Conversation` for each connection. Each statement goes to a `ToolSession` (in
 // `@meridian/postgres/migrations`), which applies the migration to the databases of all regions.
 
 import { splitStatements } from '@meridian/postgres/migrations'
@@ -49,6 +50,7 @@ export class Conversation {
   readonly #session: ToolSession
   readonly #statements = new Map<string, Prepared>()
   readonly #portals = new Map<string, Portal>()
+  /** The value that the tool last got in a ParameterStatus, for each parameter. */
   readonly #reported = new Map<string, string>()
   #out: Buffer[] = []
   /** The portal of a Describe that is not answered yet. If its Execute comes next, one request to the database serves both. */
@@ -200,8 +202,8 @@ export class Conversation {
   }
 
   /**
-   * Handles DEALLOCATE, with which some drivers close their statements. Returns the response, unless a database has to run
-   * it too.
+   * Handles DEALLOCATE, with which some drivers close their statements. Returns the response, or undefined if the statement is
+   * no DEALLOCATE, or a database has to run it too.
    */
   #deallocate({ node }: Parsed): Buffer[] | undefined {
     if (!('DeallocateStmt' in node)) return undefined
@@ -230,6 +232,7 @@ export class Conversation {
     this.#hasFailed ||= answer.some(isError)
   }
 
+  /** Ends a batch, at a Sync or after a Query: sends the buffered responses, any changed parameters, and ReadyForQuery. */
   async #sync(): Promise<void> {
     const session = this.#session
     const failure = await session.sync()
@@ -266,6 +269,7 @@ function parse(bytes: string): Parsed[] {
   }
 }
 
+/** Whether the statement is `COPY ... FROM STDIN`. */
 const takesData = ({ node }: Parsed): boolean =>
   'CopyStmt' in node && node.CopyStmt.is_from === true && node.CopyStmt.filename === undefined
 

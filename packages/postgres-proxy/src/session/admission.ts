@@ -1,6 +1,7 @@
-// The session's entry point for the verdict on a statement: `requests.ts` calls it, and carries the verdict out. It asks the
-// session's advisory locks first, and then its router. Of the files with similar names, `routing/admit.ts` computes the
-// router's verdict, and `routing/admission.ts` defines the type `Admission`.
+// Gives the verdict (the `Admission`) on each statement that a client sends to the proxy. `requests.ts` calls it, and carries
+// the verdict out. It asks the session's advisory locks first, and then its router, which knows what database can answer the
+// statement correctly. Of the files with similar names, `routing/admit.ts` computes the router's verdict, and
+// `routing/admission.ts` defines the type.
 
 import type { Admission } from '../routing/admission.ts'
 import type { Statement } from '../sql/statements.ts'
@@ -8,8 +9,9 @@ import type { SessionContext } from './context.ts'
 
 /**
  * Decides whether the client's current statement (a Query or a Bind) runs in the present database, goes to another, waits or
- * fails. A tenant that the statement names counts already. A long text must have been scanned by a worker thread first. The
- * session calls this for every statement, again after each wait, and when it replays a transaction in another database.
+ * fails. If the statement sets the tenant, the caller has already changed the route to that tenant. A long text is `incomplete`
+ * until a worker thread has scanned it. The session calls this for every statement, again after each wait, and when it runs a
+ * rolled-back transaction again in another database.
  *
  * @param statement undefined for an Execute, whose statement was admitted at its Bind
  */

@@ -1,7 +1,7 @@
 // Handles each message that a database sends to a session: forwards, replaces or drops it, and updates the session's state.
-// Two cases need more. If the fence (the database's check of tenant ownership) refuses a write, the error is held back so
-// that the transaction can be sent to the owner. During such a replay, responses that the client already has are compared
-// and dropped.
+// `session.ts` calls `takeAnswer` for each message. Two cases need more. If the fence (the database's check of tenant
+// ownership) refuses a write, the error is held back, so that the transaction can be replayed: rolled back, and run again in
+// the database that owns the tenant. During a replay, responses that the client already has are compared and dropped.
 //
 // Forwarding a message only puts it into the buffer `session.toClient`. The caller writes that buffer to the socket later,
 // unless the session's phase holds it back. The phases that matter here:
@@ -33,13 +33,16 @@ import type { Replay } from './replay/replay.ts'
 const PARAMETER_BYTES_MAX = 1024 * 1024
 
 /**
- * Handles the database's current message according to the session's phase. Returns false until enough of it has arrived.
+ * Handles the database's current message according to the session's phase. Returns false until enough of it has arrived. It
+ * chooses a replacement if the message needs one, decides whether the client gets it, updates the phase, and then shows the
+ * message to each tracker of the session's state.
  *
- * @param isCovered a read lease shows that the database still owned the tenant when the response arrived
+ * @param isCovered the database is known to have still owned the tenant when the response arrived, so the response is not stale
  */
 export function takeAnswer(session: SessionContext, isCovered: boolean): boolean {
   const { server, phase, meter } = session
   const { reader } = server.peer
+  // If another connection has run the client's call of an advisory lock function, its result replaces this message.
   session.locks.substitute(reader)
   const { type } = reader
   // The detail is the message's command tag, SQLSTATE or transaction status.
@@ -47,7 +50,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   if (detail === undefined) return false
   const isError = type === SERVER.error
   checkResponse(session)
-  // After a move, type OIDs are rewritten to those that the client knows. `own` is the response to a Describe of the proxy.
+  // After a change of the database, type OIDs are rewritten to those that the client knows. `own` marks the response to a
+  // Describe that the proxy has sent for itself.
   const translated = session.translation?.answer(reader, session.exchange.oldest)
   if (translated === 'incomplete') return false
   if (translated === 'own') {
@@ -58,7 +62,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // the real reason.
   const ofStandIn = isError ? session.refusals.errorFor(reader) : undefined
   let replacement = isError ? (ofStandIn ?? rejectionError(reader)) : translated
-  // If the proxy could not pass on a commit's global rows (`mixed-commit.ts`), the client gets that reason for the failure.
+  // A commit outside the home (the owner of the global tables) needs the proxy to pass its rows of those tables on. If that has
+  // failed (`mixed-commit.ts`), the client gets the real reason instead of the database's error.
   const unsent = isError ? session.transaction.globalWrite.reasonFor(detail) : undefined
   if (unsent !== undefined) replacement ??= errorResponse('ERROR', unsent)
   // After a move, `currval` fails because its value stayed in the former database. `lostId` makes the error say so.
@@ -77,7 +82,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   const clientHasIt =
     isPrepared(session, type) || (replay?.hasCaughtUp === false ? replay.compare(reader, replacement) : false)
   if (clientHasIt === undefined) return false
-  // The database reports a write to a global table, which every region copies, with a notice that is only for the proxy.
+  // The database reports a write to a global table, which every region copies, with a notice that is only for the proxy. At a
+  // commit outside the home, such notices carry the changed rows, and `submit` passes them on.
   const globalWrite = session.transaction.globalWrite.noteResponse(reader, detail)
   if (typeof globalWrite === 'object') submit(session, globalWrite)
   const isGlobalWrite = globalWrite !== false
@@ -152,7 +158,8 @@ function onRefusal(
 ): Buffer | undefined {
   const { upstream, recorder, destinations } = session
   // The error names the refused row's tenant: as `second` if the transaction has written another tenant before, else as
-  // `tenant`.
+  // `tenant`. Only in the latter case can the transaction leave. `replayValue` is set if it has written nothing but global rows
+  // so far. A key is an encoded tenant, and `upstream.key` is the one by which the session is routed.
   const mayChangeDatabase =
     tenant !== undefined && (isGlobal || replayValue !== undefined || session.tenancy.current === undefined)
   if (replayValue !== undefined) session.transaction.globalWrite.noteReplayValue(replayValue)
@@ -176,7 +183,7 @@ function onRefusal(
   // The four other outcomes, in order:
   // 1. The transaction can be replayed at the row's owner.
   // 2. It has no recording, because it was pipelined behind another (`isShared`) just before a move. The client gets the
-  // fence's retryable error.
+  //    fence's retryable error.
   // 3. Every retry would be refused too, so the client gets a permanent error.
   // 4. The refusal may be temporary.
   if (

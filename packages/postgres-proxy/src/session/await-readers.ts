@@ -1,10 +1,15 @@
-// Queries with which a session waits for logical replication, so that a client does not miss its own write in another
-// region. For example, a user who was just inserted into a global table (which every region copies) must be visible to the
-// next request, wherever that runs.
+// Queries with which a session waits for logical replication, so that a client does not miss its own write in another region.
+// They run on the session's own connection, between the client's transactions. There are three uses:
+// - `awaitEverywhere`: `commit.ts` delays the response to a commit of global rows until all regions have them. For example, a
+//   user who was just inserted must be visible to the next request, wherever that runs. `early-receipt.ts` sends the same
+//   queries (`globalRowsQuestion`) right behind the COMMIT if it can.
+// - `isHomeCurrent`: before a transaction goes to another database to write global rows, that one must have this one's commits.
+// - `askReceipt`: after a commit in another region, the proxy gets the LSN that its own region's database has to reach.
 //
-// The home is the database that owns the global tables. A reader is another region's database that follows it, and the near one
-// is that of this proxy's region. A receipt is an LSN of the writer, which a reader reports once it has applied everything
-// before it. A node name identifies a database's agent. The first column of most queries labels their rows.
+// Global rows belong to no tenant. Only one database, the home, writes them, and every region replicates them. A reader is a
+// database that subscribes to the session's database, and the near reader is the one in this proxy's region. A receipt is an
+// LSN that a database sends through its replication stream, and that a reader reports once it has applied everything before it.
+// A node name identifies a database. The first column of most queries is a label, by which their rows are found.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
@@ -19,20 +24,25 @@ import type { SessionContext } from './context.ts'
 import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
 import { stateQuestion } from './session-state.ts'
 
+/** Notes the present LSN, and sends a row that makes each reader confirm its position at once. It must commit before the wait. */
 const ASK = statement('select meridian.ask_readers()', [])
+/** Sends a receipt to the readers, and returns the node name and the LSN. */
 const NEAR_RECEIPT = statement(`select 'near receipt', * from meridian.ask_receipt()`, [])
 /**
- * Waits for all readers, but only under READ COMMITTED. In one fixed snapshot, the heartbeat rows of a slow region would seem
- * to have stopped.
+ * Waits until the readers have confirmed the LSN of `ASK`, and returns whether all did so in time. It returns no row unless the
+ * isolation level is READ COMMITTED: the function judges by replicated heartbeat rows whether a reader is alive, and in one
+ * fixed snapshot they would seem to have stopped.
  */
 const AWAIT_ALL = statement(
   `select 'awaited', meridian.await_readers() where pg_catalog.current_setting('transaction_isolation') operator(pg_catalog.=) 'read committed'`,
   [],
 )
+/** After `AWAIT_ALL`: whether the near reader, which that query has left out, still lacks the commit. */
 const IS_NEAR_BEHIND = statement(
   `select 'near is behind', pg_catalog.current_setting('meridian.near_is_behind', true)`,
   [],
 )
+/** After a failed wait for one reader: whether that reader works, but is copying all global rows anew. */
 const IS_COPYING = statement(`select 'copying', pg_catalog.current_setting('meridian.reader_is_copying', true)`, [])
 /** How long a commit waits for the database of the proxy's region, as the home does for the others, ms. */
 const NEAR_WAIT_MS = 3_000
@@ -48,11 +58,12 @@ export const NOT_EVERYWHERE: Buffer = errorResponse(
 )
 
 /**
- * Waits until the standby with this node name has applied all that the database has committed. False if it is too slow.
+ * Waits until the reader with this node name has applied all that `server` has committed. Returns false if it is too slow.
  *
- * It also returns true if that standby is copying the global rows anew, which may take long. A transaction that leaves the home
- * to write a tenant there is then like one that began at that owner: when the proxy runs it again, it must get the same
- * responses, and the home checks each old row at the commit.
+ * It also returns true if that reader is copying the global rows anew, which may take too long to wait for. This case arises
+ * when a transaction leaves the home to write a tenant at that reader. Outdated global rows there are as safe as for a
+ * transaction that began there: the repeated statements must give the responses that the client already has, and at the commit
+ * the home checks that each changed global row still has the old value that the transaction saw.
  */
 async function awaitReader(server: ServerConnection, signal: AbortSignal, node = ''): Promise<boolean> {
   const begin = beginOwn(server)
@@ -68,16 +79,20 @@ async function awaitReader(server: ServerConnection, signal: AbortSignal, node =
 
 /** The queries that follow a commit of global rows at the home. */
 export interface GlobalRowsQuestion {
-  /** Each list must commit before the next begins. */
+  /** The queries, grouped by transaction. Each transaction must commit before the next begins. */
   readonly transactions: readonly (readonly Buffer[])[]
-  /** Takes their rows, and resolves to whether every region that may read has the commit. */
+  /** Takes the rows of all these queries, and resolves to whether every region with sessions has the commit. It may wait. */
   isEverywhere(rows: readonly Row[]): Promise<boolean>
 }
 
 /**
- * The home waits for the other regions, but the proxy itself waits for its own. The rows reach that region together with
- * the home's answer, whereas a confirmation would have to travel to the home and back. A home with the schema of 0.6.0
- * ignores the setting, and waits for all regions.
+ * Builds the two transactions that follow a commit of global rows at the home. The first asks the readers to confirm, and the
+ * second waits for them.
+ *
+ * The setting `meridian.near_reader` makes the home leave the near reader out, and `isEverywhere` polls that one for a receipt
+ * instead. This saves a round trip between regions: the rows reach the near reader together with the home's response, whereas
+ * its confirmation would have to travel to the home and back. A home whose `meridian` schema is that of version 0.6.0 ignores
+ * the setting, and waits for all regions.
  */
 export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion {
   const near = nearReader(session)
@@ -99,10 +114,11 @@ export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion 
 /**
  * Waits after a commit of global rows at the home, until every region with sessions has them.
  *
- * @param more the queries for the session's state, if it should be read in the same round trip
+ * @param more the queries for the session's settings and prepared statements, if those should be read in the same round trip
  * @returns false if a region is too slow, or unreachable
  */
 export async function awaitEverywhere(session: SessionContext, more: readonly Buffer[]): Promise<boolean> {
+  // If the queries were sent right behind the COMMIT, and the wait has run there, their rows are used.
   const early = await session.receipt.takeGlobal()
   if (early?.rows.some(([kind]) => kind === 'awaited') === true) return await early.question.isEverywhere(early.rows)
   const [{ server }, question] = [session, globalRowsQuestion(session)]
@@ -114,8 +130,12 @@ export async function awaitEverywhere(session: SessionContext, more: readonly Bu
   return await question.isEverywhere(rows ?? [])
 }
 
-/** Returns the database of the proxy's region, if it is not the home, and both answer the polls that report receipts. */
+/**
+ * Returns the near reader. Undefined if the proxy's region is the home itself, or if the proxy lacks a recent poll with
+ * receipts from either of the two databases. The home then waits for all readers.
+ */
 function nearReader({ destinations, server }: SessionContext): { node: string; address: string } | undefined {
+  // This finds the database for sessions without a tenant, or a text that says why there is none. `leader` is its node name.
   const found = destinations.find(undefined)
   if (typeof found === 'string' || found.leader === undefined || found.clientAddress === server.address)
     return undefined
@@ -127,7 +147,7 @@ function nearReader({ destinations, server }: SessionContext): { node: string; a
   return hasReceipts(address) && hasReceipts(server.address) ? { node: found.leader, address } : undefined
 }
 
-/** Polls a database until it has applied a node's commits up to an LSN. Returns false if that takes too long. */
+/** Polls the database at `address` until it reports this receipt (a node name and an LSN). Returns false if that takes too long. */
 async function awaitReceipt(session: SessionContext, address: string, [node = '', lsn]: Row): Promise<boolean> {
   const { destinations, upstream, ended } = session
   for (const startMs = systemClock.nowMs(); ;) {
@@ -143,8 +163,9 @@ async function awaitReceipt(session: SessionContext, address: string, [node = ''
 }
 
 /**
- * Waits until the home (the owner of the global tables, and of `key`) has applied the present database's commits, which a
- * transaction that goes there may read. Returns false if the home is unknown or too slow.
+ * Waits until the owner of `key` (an encoded tenant) has applied the commits of the session's present database, which a
+ * transaction that goes there may read. That owner is the home, unless a transaction that has written global rows goes on to a
+ * tenant's database. Returns false if the owner is unknown or too slow.
  */
 export async function isHomeCurrent(session: SessionContext, key: Key, interruption?: AbortSignal): Promise<boolean> {
   await session.upstream.awaitRoute(session.ended.signal, interruption)
@@ -155,12 +176,13 @@ export async function isHomeCurrent(session: SessionContext, key: Key, interrupt
 }
 
 /**
- * Asks the database for its node name and an LSN that covers the last commit. A failure gives an empty row; the commit
- * stands.
+ * Asks the session's database for a receipt that covers its last commit, and returns the node name and the LSN. A failure gives
+ * an empty row instead of an error, because the commit has already succeeded.
  */
 export async function askReceipt(session: SessionContext): Promise<Row> {
   const { server, tenancy } = session
-  // Reading the session's state now saves a round trip when the session returns to its own database.
+  // The proxy has led this transaction away from the session's own database (`isVisiting`). The session's settings and prepared
+  // statements must go back with it, and reading them now saves a round trip.
   const more =
     tenancy.isVisiting && !session.upstream.knowsState
       ? stateQuestion(session.watch, session.destinations.typeLists, server)

@@ -1,3 +1,6 @@
+// Carries out a client's CancelRequest. `session.ts` calls `cancel` when one arrives, and `requests.ts` calls `cancellationOf`
+// before it sends each message of the client.
+//
 // A database ignores a cancel request unless it is running a statement. So a request must not simply be forwarded: an UPDATE
 // that is on its way to another region runs nowhere at that moment, and would commit although its client has canceled it.
 //
@@ -5,7 +8,7 @@
 // - A statement that is running is canceled in its database.
 // - The next statement that the client has no response to is refused instead of being sent, also in a replay.
 // - A hold (the wait for the tenant's database) that does not end soon is interrupted, and the proxy itself fails the
-// transaction.
+//   transaction.
 //
 // A replay runs a rolled-back transaction again in another database. A stand-in is a message that must fail, which the proxy
 // sends in place of one that it refuses. In this file, to forward a request means to send it to the session's database.
@@ -49,7 +52,10 @@ export function cancel(session: SessionContext): Promise<void> {
   })
 }
 
-/** Follows the statement through its phases until the request is no longer pending. */
+/**
+ * Polls the session until the request is no longer pending, and does what the session's phase allows: interrupts the proxy's
+ * own waits, forwards the request, or rolls the transaction back. The grace time starts anew in each phase.
+ */
 async function enforce(session: SessionContext, request: PendingCancel, onForwarded: () => void): Promise<void> {
   let seen: Phase | undefined
   let [sinceMs, forwards] = [0, 0]
@@ -58,7 +64,8 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
     if (phase !== seen) [seen, sinceMs, forwards] = [phase, systemClock.nowMs(), 0]
     const isOverdue = systemClock.nowMs() - sinceMs >= GRACE_MS
     const isSending = phase.name === 'passing' || phase.name === 'replaying'
-    // An error among the statements whose responses a replay compares fails the whole transaction.
+    // A replay is checking while it repeats statements whose responses the client already has, and compares those. An error
+    // among them fails the whole transaction, so they are canceled only after the grace time.
     const checking = phase.name === 'replaying' && phase.replay.isChecking ? phase.replay : undefined
     // In the phase `ahead`, the statement has been sent to the tenant's new owner, and waits there for the move to end.
     const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.hasBackgroundRequest)
@@ -74,8 +81,8 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
       session.events.onResume()
     } else if (isOverdue && isSending && exchange.isAnswered && session.transaction.permit?.maySend() === false) {
       session.endCancel()
-      // The statement is waiting for proof that the database still owns its tenant, so not even a failing stand-in can be
-      // sent.
+      // The statement is waiting for its permit, the proof that the database still owns its tenant, so not even a failing
+      // stand-in can be sent.
       session.transaction.permit.end()
       abort(session, CANCELED)
     } else await systemClock.sleep(POLL_EVERY_MS, session.ended.signal)
@@ -121,7 +128,8 @@ export async function unlessCanceled<T>(session: SessionContext, hold: () => Pro
 }
 
 /**
- * Fails the first statement of a transaction, whose hold was interrupted.
+ * Fails the first statement of a transaction, whose hold was interrupted. No database has got the statement. The result is the
+ * phase `aborted`, in which the proxy itself answers the client's messages until the transaction is over.
  *
  * @param isBegun the current message is a BEGIN that the proxy has answered already
  */
@@ -130,6 +138,7 @@ export async function failHeld(session: SessionContext, isBegun: boolean): Promi
   const { reader } = session.client
   const isBlock = isBegun || ((watch.isBegin || watch.statement?.shape.begins === true) && isFollowed(session))
   if (isBegun) reader.pass(undefined)
+  // The prelude has the messages that were buffered until the tenant is known. They go back into the input, to be answered too.
   reader.unshift(Buffer.concat(session.prelude.take()))
   // The database will not get the client's Sync.
   if (exchange.isInBatch) await session.step((signal) => server.ask([], signal))

@@ -17,7 +17,7 @@ export class CommitRisk {
   /** The statements that were sent. Undefined if they are too many or too long to keep. */
   #statements: Statement[] | undefined = []
 
-  /** @param statement undefined for a function call of the protocol */
+  /** Notes a statement that goes to the database. @param statement undefined for the protocol's FunctionCall message */
   sent(statement: Statement | undefined): void {
     const { sql, shape } = statement ?? {}
     // `afterEnd` is set if the text ends a transaction. An unknown text may do so too.
