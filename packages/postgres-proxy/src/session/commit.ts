@@ -1,10 +1,12 @@
-// Ends a session's transaction. If the client saw COMMIT succeed at once, its next statement could read a copy in another
-// region that lacks the write. So the last responses are held back until replication has caught up. A transaction can also
-// end at a routing boundary, without the database becoming idle: at COMMIT AND CHAIN, or at a COMMIT in the middle of an
-// extended-query batch.
+// Ends a session's transaction. If the client saw COMMIT succeed at once, its next statement could read replicated rows in
+// another region that lack the write. So the last responses are held back until replication has caught up.
 //
-// `session.ts` calls `holdCommit` before it writes those responses, and `finish` afterwards. The home is the database that owns
-// the global tables. A permit is a transaction's right to use its database.
+// A transaction can also end without the database becoming idle: at COMMIT AND CHAIN, or at a COMMIT before the Sync of an
+// extended-query batch. Such a point is called a routing boundary, because the next statement may belong in another database.
+// The proxy makes the database idle there, so that it can run its own queries and move the session.
+//
+// `session.ts` calls `holdCommit` before it writes those responses, and `finish` afterwards. Global rows belong to no tenant:
+// one database, the home, owns them, and every region replicates them. A permit is a transaction's right to use its database.
 
 import { statement } from '../server-connection.ts'
 import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
@@ -23,20 +25,25 @@ const READY = ready(IDLE)
 
 /**
  * A wait that delays a transaction's last responses. It may query `session.server`. If it rejects, the session ends with
- * 08007.
+ * SQLSTATE 08007 (transaction_resolution_unknown).
  */
 type Wait = () => Promise<void>
 
 /** Returns everything that the response to a commit waits for. Called once, when a transaction has ended and before `finish`. */
 function waitsOf(session: SessionContext): Wait[] | undefined {
-  // There are up to two waits: for tenant rows to reach this region's copy, and for global rows to reach all regions.
+  // There are up to two waits: for tenant rows to reach this region's database, and for global rows to reach all regions.
+  // `requests` is undefined unless the transaction has committed global rows.
   const tenantRowsWait = session.router.commitWait()
   const requests = session.transaction.globalWrite.end()
   if (requests === undefined) return tenantRowsWait && [tenantRowsWait]
   return [() => awaitGlobalRows(session, requests), ...(tenantRowsWait ? [tenantRowsWait] : [])]
 }
 
-/** Holds the last responses back if a transaction has just ended and they have to wait. No response may be outstanding. */
+/**
+ * Holds the last responses back if a transaction has just ended and they have to wait. Meanwhile the session is in the phase
+ * `committed`: it closes a routing boundary, waits for replication, and only then releases the transaction's advisory locks.
+ * Call this only when the database has answered every message.
+ */
 export function holdCommit(session: SessionContext): void {
   const { exchange } = session
   const { boundaries } = session.transaction
@@ -60,14 +67,18 @@ function hasEndedAtBoundary(session: SessionContext): boolean {
   const { exchange, isBlocked } = session
   const { boundaries } = session.transaction
   if ((boundaries.due !== 'end' && boundaries.due !== 'chain') || session.hasFailed || exchange.isLost) return false
-  // The statement was no COMMIT after all: a database that has skipped a Close or a Parse keeps the older text under that
-  // name.
+  // The database's responses show that the statement was no COMMIT after all. That happens if it has skipped a Close or a Parse
+  // after an error, and so keeps an older text under the prepared statement's name.
   if (exchange.hasGoneOn) return false
-  // In a batch, the client's own Sync may be next.
+  // In a batch, the client's own Sync may be next, and make the database idle. So the proxy acts only if another message is
+  // waiting (`isBlocked`).
   return exchange.isInBatch ? isBlocked : boundaries.due === 'chain' && exchange.status === IN_TRANSACTION
 }
 
-/** Makes the database idle. A chained transaction has run nothing yet, so it can begin again wherever it belongs. */
+/**
+ * Makes the database idle with a Sync, and returns the session's next phase. A chained transaction has run nothing yet, so it
+ * is rolled back, and begins again with the same modes in whichever database its first statement needs.
+ */
 async function closeBoundary(session: SessionContext, isChained: boolean): Promise<Resumed> {
   const { server } = session
   const modes = await session.step(async (signal) => {
@@ -95,7 +106,8 @@ async function awaitGlobalRows(session: SessionContext, requests: readonly strin
   for (const id of requests) if (!(await awaitHome(session, id))) warn(session, NOT_EVERYWHERE)
   if (requests.length > 0) return
   const { server } = session
-  // Reading the session's state now saves a round trip when the session returns to its own database.
+  // If the proxy has led this transaction away from the session's own database, the session's settings and prepared statements
+  // must go back with it. Reading them now saves a round trip.
   const more =
     (session.recorder.reroutes > 0 || session.tenancy.isVisiting) && !session.upstream.knowsState
       ? stateQuestion(session.watch, session.destinations.typeLists, server)

@@ -1,3 +1,10 @@
+// The shared state of one client session in the proxy. `session.ts` creates it, and passes it to the handlers of the client's
+// messages (`requests.ts`) and of the database's responses (`answers.ts`).
+//
+// A session uses one database at a time. It moves, by connecting to another and restoring its settings there, when that other
+// database owns its tenant. A key is an encoded tenant. The home is the database that owns the global tables, which belong to
+// no tenant. A batch is what a client sends up to a Sync, or one Query.
+
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { SessionLocks } from '../locks/session-locks.ts'
@@ -32,23 +39,25 @@ import type { Ahead, Upstream } from './upstream.ts'
 
 /** The callbacks through which the message handlers reach the `Session` that owns the sockets. */
 export interface ContextEvents extends PermitEvents {
+  /** Called when the transaction may no longer use its database, and must be rolled back. */
   onLoss(why: string | SqlError): void
   /** Called when the session has changed its database. `left` is the former connection. */
   onMove(left: ServerConnection): void
+  /** Reports how long a statement has waited in the proxy. */
   onHeld(ms: number): void
+  /** Reports why a statement is sent to another database. */
   onRoute(reason: string): void
   /** @param error undefined if the client has ended the session */
   onEnd(error?: unknown): void
 }
 
 /**
- * The state of one client session in the proxy, shared by the handlers of its messages, and the steps that several of them
- * take. A session uses one database at a time, and moves when its tenant is owned by another. Its phase says what happens to
- * the next message: it passes, is replayed, or waits for the proxy. State that lasts for one transaction is in
- * `transaction`.
+ * The state of a session, and the steps that several handlers take. Its phase (`phase.ts`) says what happens to the next
+ * message: it passes, is replayed, or waits for the proxy. State that lasts for one transaction is in `transaction`.
  */
 export class SessionContext implements RoutedSession {
   readonly client: Peer
+  /** What all sessions share: which database owns each tenant, the polls of those databases, and the schema. */
   readonly destinations: Destinations
   /** The connection to the present database, and the means to move the session to another. */
   readonly upstream: Upstream
@@ -65,9 +74,13 @@ export class SessionContext implements RoutedSession {
   readonly recorder = new Recorder()
   /** Messages that wait until a later one shows the tenant, such as a Parse before its Bind. */
   readonly prelude = new Prelude()
+  /** Makes a statement that the proxy refuses fail in the database too, and swaps in the proxy's error. */
   readonly refusals = new Refusals()
+  /** Decides which database can answer each statement correctly. */
   readonly router: SessionRouter = new SessionRouter(this)
+  /** Runs the session's advisory lock calls on a second connection to the home. */
   readonly locks: SessionLocks = new SessionLocks(this)
+  /** Has long SQL texts scanned by a worker thread. */
   readonly longTexts: LongTexts = new LongTexts(this)
   /** Asks for the LSN of a commit in another region, so that the response can wait until this region has applied it. */
   readonly receipt: EarlyReceipt = new EarlyReceipt(this)
@@ -82,7 +95,7 @@ export class SessionContext implements RoutedSession {
   #hasMoved = false
   #stopReason: SqlError | undefined
   #isAfterError = false
-  /** Interrupts a statement's wait for admission. */
+  /** Interrupts a statement's wait for something that the router or the locks have asked for, such as replication. */
   #waiting: AbortController | undefined
   /** Interrupts the hold, which is the wait for the tenant's database. */
   #holding: AbortController | undefined
@@ -245,10 +258,12 @@ export class SessionContext implements RoutedSession {
     this.#homeUsedAt = undefined
   }
 
+  /** Waits until the owner of `key` has applied the present database's commits. Resolves to false if it is unknown or too slow. */
   isHomeCurrent(key: Key): Promise<boolean> {
     return isHomeCurrent(this, key, this.#holding?.signal)
   }
 
+  /** Returns the present database's node name, and an LSN that covers the last commit. The row is empty after a failure. */
   askReceipt(): Promise<Row> {
     return this.receipt.take()
   }
@@ -318,6 +333,7 @@ export class SessionContext implements RoutedSession {
     reader.pass(out)
   }
 
+  /** Records and forwards the messages that were buffered until the tenant is known. */
   sendPrelude(): void {
     for (const whole of this.prelude.take()) {
       checkRequest(this, whole)
@@ -346,7 +362,8 @@ export class SessionContext implements RoutedSession {
    * Waits, and moves the session if necessary, until it is in the database that owns `upstream.key`. Every change of the
    * database goes through here.
    *
-   * @param ahead may send the waiting batch to a new owner just before that takes writes: see `replay/send-ahead.ts`
+   * @param ahead while the tenant is moving, this may send the waiting batch to the new owner just before that accepts writes:
+   *   see `replay/send-ahead.ts`
    */
   settle(ahead?: Ahead): Promise<void> {
     return this.upstream.settle(

@@ -1,6 +1,7 @@
 // Counts the statements that Meridian refuses for good, so that `meridian status` can show an operator what the application
 // cannot do. Such an error comes from the proxy, or from the fence: the triggers in a database that refuse writes to tenants
-// that it does not own. Both begin their messages with `meridian: `.
+// that it does not own. Both begin their messages with `meridian: `. The session calls `countRefusal` with the errors that it
+// sends to its client, and this file picks those out.
 
 import { shownText } from '@meridian/postgres/forecast'
 import { REFUSALS } from '@meridian/postgres/routing'
@@ -20,7 +21,8 @@ const CAUSE_CHARS_MAX = 300
 function causeOf({ code, message, reason }: SqlError): string {
   const texts: Readonly<Partial<Record<string, { code: string; withoutTenants?: string }>>> = REFUSALS
   const text = texts[reason ?? '']
-  // The errors of a database with an older schema have no name, and may name tenants.
+  // `reason` is the error's name in `REFUSALS`. A database with an older version of Meridian's functions sends none, and its
+  // message may name tenants.
   if (text === undefined && code === SQLSTATE.notSupported)
     return 'a database refuses it, with an error that only the application gets'
   return text?.withoutTenants ?? message.slice(PREFIX.length)

@@ -1,13 +1,17 @@
-// After a write in another region, the response to the commit waits until this region's copy has the write. A receipt shows
-// that: an LSN that the owner returns, and also sends through its replication stream. Asking for it after the commit's
-// response would cost a second round trip. So the question goes right behind the batch that commits, and the rows, the receipt
-// and the response all travel back together. After a write of global rows, the wait for the other regions is sent likewise.
+// Saves a round trip between regions at a commit. After a write in another region, the response to the commit waits until this
+// region's database has replicated the write. A receipt shows that: an LSN that the writing database returns, and also sends
+// through its replication stream. Asking for it after the commit's response would cost a second round trip. So the proxy's
+// query for it, the question, goes right behind the client's batch (its messages up to a Sync, or one Query) that commits.
+// After a write of global rows, which every region replicates, the queries that wait for those regions are sent likewise.
 //
 // The question has neither BEGIN nor COMMIT, so it can neither end a transaction of the client nor leave one open. If it
 // fails, as under a very short `statement_timeout`, the session asks again after the commit.
 //
-// The question is the proxy's query for that LSN, and a batch is what is sent up to a Sync. The reading database is the one in
-// which this region's sessions without a tenant run, and the home is the one that owns the global tables.
+// The session calls, in this order:
+// 1. `noteRequest` for each message of the client, to predict whether it ends a batch that commits.
+// 2. `sendAfterCommit` once that message is sent, to append the question.
+// 3. `noteResponse` for each response. When the client's batch is answered, the question's rows are read in the background.
+// 4. `takeGlobal` and `take` for those rows, while the commit's response is held back.
 
 import { COPY_LEASE } from '@meridian/postgres'
 import { RECEIPT } from '../routing/facts/receipts.ts'
@@ -32,6 +36,7 @@ const LIFT_TIMEOUT = `select 'lifted', pg_catalog.set_config($1, '0', true)`
 /** Sends a session's question for a receipt together with its commit. */
 export class EarlyReceipt {
   readonly #session: SessionContext
+  /** Predicts from the client's messages whether a transaction block will be open after them. */
   readonly #blocks: BlockTracker
   /** The last message ends a batch that commits unless it fails. */
   #commits = false
@@ -57,6 +62,8 @@ export class EarlyReceipt {
     const { client, server, destinations, watch, phase, transaction } = this.#session
     const { reader } = client
     this.#results = this.#global = undefined
+    // `reading` is the database in which this region's sessions without a tenant run. A commit there has nothing to wait for,
+    // unless it has written a global table.
     const needsNothing = server.address === destinations.reading.address && transaction.globalWrite.table === undefined
     // In the phase `ahead`, a whole batch went to a tenant's new owner at once, so its statements were not read one by one.
     if (reader.type !== CLIENT.parse && (needsNothing || phase.name === 'ahead')) {
@@ -77,13 +84,17 @@ export class EarlyReceipt {
     if (!session.router.write.needsReceipt(session)) return []
     if (server.parameters.get('default_transaction_read_only') === 'on') return []
     const batches = [[timeoutsOf(server).includes('transaction_timeout') ? RECEIPT_WITHOUT_TIMEOUT : RECEIPT]]
-    // Reading the session's state now saves a round trip when the session returns to its own database.
+    // The proxy has led this transaction away from the session's own database (`isVisiting`). The session's settings and
+    // prepared statements must go back with it, and reading them now saves a round trip.
     if (tenancy.isVisiting && !upstream.knowsState)
       batches.push(stateQuestionWithoutBlock(watch, destinations.typeLists, server))
     return batches.map((messages) => Buffer.concat([...messages, SYNC]))
   }
 
-  /** Sends the question if the last message ends a batch that commits. The read checks must have noted its statement. */
+  /**
+   * Sends the question if the last message ends a batch that commits. Call it after `router.sent`, which notes whether the
+   * statement may write.
+   */
   sendAfterCommit(): void {
     if (!this.#commits) return
     const batches = [...this.#globalQuestion(), ...this.question()]
@@ -91,7 +102,10 @@ export class EarlyReceipt {
     this.expect(batches)
   }
 
-  /** Returns the batches that wait for the other regions, if the home has reported a global write of this transaction. */
+  /**
+   * Returns the batches that wait for the other regions, if this transaction has written global rows at the home, the database
+   * that owns them.
+   */
   #globalQuestion(): Buffer[] {
     const session = this.#session
     const { server, destinations, transaction } = session
@@ -123,7 +137,7 @@ export class EarlyReceipt {
     this.#batchesDue = batches.length
   }
 
-  /** Notes a response of the database, after the `Exchange` has. @throws Error that ends the session */
+  /** Notes a response of the database. `session.exchange` must have noted it first. @throws Error that ends the session */
   noteResponse(type: number): void {
     const { exchange, server } = this.#session
     this.#blocks.noteResponse(type)

@@ -1,7 +1,9 @@
-// A session without a tenant goes to another region for each write there, and comes back. Its state (settings and prepared
-// statements) must follow it. Reading and restoring that on both ways would cost about a hundred statements, and a round trip.
-// So the proxy remembers the state that it has last restored, in `upstream.known`. This file checks each message, and forgets
-// that state unless the message is proven to leave it unchanged.
+// Spares a session that often changes its database the cost of reading its state (settings and prepared statements) each time.
+// A session without a tenant goes to another region for each write there, and comes back, and its state must follow it. Reading
+// and restoring that both ways would cost about a hundred statements, and a round trip.
+//
+// So the proxy remembers the state that it has last restored, in `upstream.known`. The session shows each message to
+// `checkRequest` or `checkResponse`, which forget that state unless the message is proven to leave it unchanged.
 
 import { systemClock } from '@meridian/loop'
 import { FIRST_USER_OID } from '../oids/type-lists.ts'
@@ -62,6 +64,7 @@ function changesNamedStatement(whole: Buffer): boolean {
   return name !== '' && name !== OWN_STATEMENT
 }
 
+/** Whether the analysis of a statement proves that nothing of it outlasts the transaction in the session's state. */
 function keepsState(session: SessionContext, state: SessionState, statement: Statement, start: Buffer): boolean {
   const analysis = session.destinations.catalog.analyze(statement, session.server)?.analysis
   if (analysis?.keepsSession !== true || MAY_SHOW_TYPES.test(analysis.shape)) return false
@@ -75,8 +78,9 @@ function keepsState(session: SessionContext, state: SessionState, statement: Sta
 }
 
 /**
- * Forgets the known state if the database's current message describes a new type. The next move then lists the types again,
- * so that the client keeps the OID that it has seen.
+ * Forgets the known state if the database's current message describes a type that the proxy has not listed. The OIDs of
+ * user-defined types differ between databases, and the proxy translates them by such lists. Without a known state, the
+ * session's next change of database lists the types again, so that the client keeps the OID that it has seen.
  */
 export function checkResponse({ upstream, server, destinations }: SessionContext): void {
   const { reader } = server.peer

@@ -1,8 +1,11 @@
-// The proxy's part in a mixed transaction, which writes both a tenant and global rows. It runs at the tenant's owner, although
-// another database, the home, owns the global tables. At the commit, the owner sends the global rows to the proxy as a request,
-// in notices, and waits. Nobody else can see uncommitted rows, so the proxy stores the request in that database on another
-// connection. The database's agent then runs a two-phase commit with the home. The proxy decides nothing, so it may die at any
-// point. `postgres/src/stored/mixed/protocol.ts` has all steps.
+// The proxy's part in a mixed transaction, which writes both a tenant's rows and global rows (those of no tenant, such as
+// users). It runs in the database that owns the tenant, although another database, the home, owns the global rows.
+// 1. At COMMIT, the tenant's database sends the changed global rows to the proxy in notices, and waits. These are the request.
+// 2. `answers.ts` calls `submit`, which stores the request in that same database, on another connection. The transaction cannot
+//    store it itself, because nobody would see its uncommitted rows.
+// 3. The database's agent (Meridian's process beside it) finds the request, and runs a two-phase commit with the home.
+// 4. `commit.ts` calls `awaitHome`, and holds the response to the COMMIT back until the home has committed too.
+// The proxy decides nothing, so it may die at any point. `postgres/src/stored/mixed/protocol.ts` has all steps.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE, MIXED } from '@meridian/postgres'
@@ -28,6 +31,8 @@ const IS_PIPELINED: MixedRefusal = {
 /** Stores the request for the agent. If that fails, the commit fails with the reason. */
 export function submit(session: SessionContext, request: MixedRequest): void {
   const { destinations, server, upstream } = session
+  // `isVisible` means that a table of the application has changed, and not only one of Meridian. A request that is stored with
+  // a refusal makes its commit fail with that error.
   const refusal = request.isVisible ? refusalOf(session) : undefined
   const query = statement(MIXED.submitSql, [request.id, request.text, refusal ? JSON.stringify(refusal) : ''])
   const send = (): Promise<unknown> =>
@@ -61,7 +66,10 @@ async function failCommit(session: SessionContext, id: string, error: unknown, i
   else events.onResume()
 }
 
-/** A statement that runs right after the commit would miss the global rows, which have yet to come back from the home. */
+/**
+ * Returns the error for a commit that another statement may follow at once, in the same text or in a pipeline. That statement
+ * would miss the global rows, which have yet to be replicated back from the home.
+ */
 function refusalOf({ exchange, transaction }: SessionContext): MixedRefusal | undefined {
   if (!exchange.hasLaterStatement) return transaction.globalWrite.mayGoOnAfterCommit ? GOES_ON : undefined
   return IS_PIPELINED
@@ -85,8 +93,10 @@ export async function awaitHome(session: SessionContext, id: string): Promise<bo
 }
 
 /**
- * Before a transaction that has written global rows goes to another database, its present one must confirm that it has written
- * no tenant. Returns true if the current message has to wait for that.
+ * Called before a transaction is replayed: rolled back, and run again in another database. If it has written global rows, its
+ * present database must first confirm that it has written no tenant. The confirmation is the `replayValue`, which has the
+ * values that were generated for those rows, for the replay to use again. This starts the query for it, and returns true if the
+ * client's current message has to wait for the result.
  */
 export function asksForReplay(session: SessionContext): boolean {
   const { globalWrite } = session.transaction

@@ -1,7 +1,11 @@
-// Follows a client that names its tenant, as by `SET meridian.key = 42`. A statement has to run at the owner of the tenant that
-// its settings name, or row-level security shows it a stale copy. This file changes only the key (the encoded tenant) by which
-// the session is routed. The move itself is made by `mayBegin` in `requests.ts`, or, if the transaction has begun, by a replay
-// (`replay/relocation.ts`), which rolls it back and runs it again at the owner.
+// Routes a session by the tenant that its client names, as by `SET meridian.key = 42`. A statement has to run in the database
+// that owns the tenant of its settings, or row-level security shows it stale replicated rows. `requests.ts` calls
+// `followTenant` for each message of the client. A `Naming` is the tenant that a message names, with the setting that it uses,
+// and `session.tenancy` keeps the tenants of the session and of its transaction.
+//
+// This file changes only the key (the encoded tenant) by which the session is routed. The session then changes its database in
+// `mayBegin` (`requests.ts`) or, if the transaction has begun, by a replay (`replay/relocation.ts`), which rolls it back and
+// runs it again at the owner.
 //
 // After `BEGIN; SET app.tenant_id = 42`, the transaction belongs to tenant 42, but the session does so only if it commits. So
 // inside a transaction, SET counts as SET LOCAL. The proxy asks the database for the settings whenever the change may have been
@@ -35,7 +39,8 @@ export function followTenant(session: SessionContext, meaning: Meaning): Scope |
   const { tenancy, exchange, phase, watch } = session
   const naming = meaning === 'reset' ? undefined : meaning
   if (naming?.isLocal !== true) {
-    // Pools send a reset together with other statements, and it rarely changes the tenant.
+    // A SET or RESET for the session. It first waits for earlier responses, which show whether a transaction is open. A reset
+    // that changes nothing need not wait: pools send one together with other statements.
     const isNoOpReset = naming === undefined && tenancy.hasLoginTenant
     if (!isNoOpReset && !exchange.isRunningBatch && !session.isAnswered()) return 'waits'
     if (isNoOpReset || (exchange.isIdle && phase.name !== 'replaying' && watch.statement?.shape.begins !== true)) {
@@ -43,12 +48,19 @@ export function followTenant(session: SessionContext, meaning: Meaning): Scope |
       return 'session'
     }
   }
+  // From here on, the change counts for the transaction only. One that has written global tables (those of no tenant) can leave
+  // its database only after a query there, which `asksForReplay` starts.
   const key = session.transaction.globalWrite.mayBeReplayed && naming ? tenancy.keyOf(naming) : undefined
   if (key !== undefined && !isRepeated(session) && tenancy.isAwayFrom(key) && asksForReplay(session)) return 'waits'
   return (naming && nameTenant(session, naming)) ?? 'transaction'
 }
 
-/** Leads the transaction to the owner of a tenant. @returns undefined if the current message may go on */
+/**
+ * Leads the transaction to the owner of the tenant that the client has named.
+ *
+ * @returns undefined if the current message may go on, `waits` if it is to be handled again later, or the error with which it
+ *   fails
+ */
 export function nameTenant(session: SessionContext, naming: Naming): SqlError | 'waits' | undefined {
   const { tenancy } = session
   const key = tenancy.keyOf(naming)
@@ -60,12 +72,15 @@ export function nameTenant(session: SessionContext, naming: Naming): SqlError | 
   if (outcome === 'stuck' && session.recorder.isShared)
     throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
   if (outcome === 'stuck') return namedTooLate(session.transaction.globalWrite.table)
-  // The phase `aside` shows that the move to the owner has begun.
+  // In the phase `aside` the proxy works while the client waits, so here it shows that the replay at the owner has begun.
   if (outcome === 'there' || (outcome === 'waits' && session.phase.name === 'aside')) tenancy.name(key)
   return outcome === 'waits' ? outcome : undefined
 }
 
-/** Asks the database for the tenant of the running transaction. A new one is stored as the transaction's `reportedTenant`. */
+/**
+ * Asks the database for the tenant of the running transaction, after a statement whose effect on it the proxy could not read. A
+ * new tenant is stored as the transaction's `reportedTenant`, which `requests.ts` follows before the next statement.
+ */
 export async function findTenant(session: SessionContext): Promise<void> {
   const { tenancy, server, destinations } = session
   const tenants = await session

@@ -1,3 +1,6 @@
+// Stops a transaction from reading stale rows in a database that no longer owns its tenant. Each transaction gets a `Permit`
+// from `upstream.ts` when it begins. A key is an encoded tenant, and `destinations` knows which database owns each key.
+
 import { systemClock } from '@meridian/loop'
 import { formatMs } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -24,13 +27,13 @@ export interface PermitEvents {
 }
 
 /**
- * The right of a running transaction to use its database. Without this check, a transaction whose tenant has moved to another
- * region would go on reading stale rows. The session asks before it passes a statement or a response on.
+ * The right of a running transaction to use its database. The session calls `maySend` before it passes a statement on, and
+ * `mayAnswer` before it passes a response on.
  *
  * The permit rests on a read lease, the database's short-lived promise that it still owns the tenant, which the proxy renews by
- * polling (`fence-watch.ts`). When that lapses, the transaction waits, and takes the next lease if no other database has owned
- * the tenant in between. Otherwise the permit is lost, and the transaction is rolled back. It is also lost if the database
- * purges (deletes) its copy of other owners' rows while a statement may be reading them.
+ * polling (`fence-watch.ts`). When the lease lapses, the transaction waits, and takes the next lease if no other database has
+ * owned the tenant in between. Otherwise the permit is lost, and the transaction is rolled back. The permit is also lost if the
+ * database purges (deletes) its replicated rows of other owners while a statement may be reading them.
  */
 export class Permit implements Running {
   readonly server: ServerConnection
@@ -42,6 +45,7 @@ export class Permit implements Running {
    * The era: a period without a purge, which each poll extends. Set while a statement that may read copied rows is unanswered.
    */
   #era: Era | undefined
+  /** When the transaction began to wait. Undefined while it does not wait. */
   #lapsedAtMs: number | undefined
   #timer: NodeJS.Timeout | undefined
   #hasEnded = false
@@ -67,9 +71,9 @@ export class Permit implements Running {
   }
 
   /**
-   * Whether responses may go to the client. A lease that a move has recalled still covers them until it runs out: their
-   * statements were sent before the tenant's last commit here was fixed, so they have read nothing stale. A move therefore
-   * does not wait for them, and no commit before it loses its acknowledgement.
+   * Whether responses may go to the client. A move of the tenant recalls the lease, which stops new statements. But the lease
+   * still covers responses until it runs out: their statements were sent before the move could finish, so they have read
+   * nothing stale. A move therefore need not wait for them, and a commit from before the move is still acknowledged.
    */
   mayAnswer(): boolean {
     const { state, untilMs } = this.#lease
@@ -90,6 +94,7 @@ export class Permit implements Running {
     if (!isValid(this.#lease)) {
       const watch = destinations.watch(address, login)
       const next = watch.leaseOf(this.#key)
+      // `expired` refers to the database's own lease, its time-limited right to write, and not to the read lease.
       if (next?.state === 'expired') return this.lose('the lease of this database has ended during the transaction')
       if (next === undefined || !isValid(next)) {
         if (systemClock.nowMs() - (this.#lapsedAtMs ?? Infinity) > holdMs)

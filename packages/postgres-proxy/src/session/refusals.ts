@@ -1,3 +1,7 @@
+// Lets the proxy fail a client's statement without imitating PostgreSQL's handling of errors. `requests.ts` calls `standIn`
+// when the proxy refuses a statement, and `answers.ts` calls `errorFor` with each error of the database. This file also
+// remembers which statement has caused an error, for the counts that `meridian status` shows.
+
 import { replayPrefixOf } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
@@ -45,7 +49,10 @@ export class Refusals {
     this.#isUnanswered = false
   }
 
-  /** The error with which the current statement must fail, because its wait for admission has ended with it. */
+  /**
+   * The error with which the current statement must fail. It is set when the statement's wait in the proxy has ended with an
+   * error.
+   */
   get due(): SqlError | undefined {
     return this.#due
   }
@@ -71,6 +78,8 @@ export class Refusals {
     this.#errors.delete(String(this.#made - OPEN_MAX))
     this.#errors.set(number, error)
     const mark = `meridian_refuses_${number}`
+    // The stand-in has the type of the refused message: an Execute of a missing portal, a Parse with a syntax error, a Bind of
+    // a missing statement, or a Query that fails.
     if (type === CLIENT.execute) return message(type, mark, 0)
     const parse = type === CLIENT.parse ? reader.peek(size) : undefined
     if (parse !== undefined) return message(type, new Fields(parse).string(), mark, int16(0))

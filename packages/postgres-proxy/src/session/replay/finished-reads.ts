@@ -1,7 +1,10 @@
-// In a replay, the proxy rolls a transaction back, and sends its recorded messages to another database. It normally repeats
-// every statement. That fails for `BEGIN; SELECT count(*) FROM accounts; UPDATE accounts ...` if only eu-west can answer the
-// SELECT, and only us-east can run the UPDATE. Under READ COMMITTED, each statement has its own snapshot, so a read whose
-// result the client already has can be left out of the replay.
+// Shortens a recording, the messages that a transaction has `sent` and the responses that its client has `received`.
+// `Recorder.take` (`recording.ts`) calls this file before a replay, in which the proxy rolls the transaction back, and sends
+// those messages to another database.
+//
+// Repeating every statement would fail for `BEGIN; SELECT count(*) FROM accounts; UPDATE accounts ...` if only eu-west can
+// answer the SELECT, and only us-east can run the UPDATE. Under READ COMMITTED, each statement has its own snapshot, so a read
+// whose result the client already has can be left out of the replay.
 
 import { portalName } from '../../wire/bind.ts'
 import { CLIENT, Fields, SERVER } from '../../wire/messages.ts'

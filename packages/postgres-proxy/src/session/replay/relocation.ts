@@ -3,9 +3,14 @@
 // tenant ownership. The proxy holds that error back, rolls back, moves the session to the owner, and replays the recorded
 // messages there. A write to a global table goes to the home, the region that owns those tables, in the same way.
 //
-// A mixed transaction writes both a tenant and global rows outside the home. Its global writes are tentative: they go to the
-// local copy, and reach the home only at the commit. A key is an encoded tenant, and a permit is a transaction's right to use
-// its database. A transaction visits a database if the proxy has led it there although the client named no tenant of it.
+// `relocate` does that work. `session.ts` reaches it through `reroute` after a refusal of the fence. `naming.ts` and
+// `requests.ts` call it when the proxy sees by itself that a running transaction needs another database or a new snapshot.
+//
+// Global rows belong to no tenant. A mixed transaction writes both a tenant and global rows outside the home. Its global writes
+// are tentative: they go to the local replica, and reach the home only at the commit. A key is an encoded tenant, and a permit
+// is a transaction's right to use its database. A transaction visits a database if the proxy has led it there although the
+// client named no tenant of it. A recording has the messages that a transaction has `sent`, and the responses that its client
+// has `received`. A local table is one that each region has for itself.
 
 import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import { refusal as namedRefusal } from '@meridian/postgres/routing'
@@ -67,7 +72,10 @@ export function play(session: SessionContext, { sent, received }: Recording): vo
   session.client.reader.unshift(Buffer.concat([...sent, ...session.prelude.take()]))
 }
 
-/** Retries a refused batch once, if that is safe. A proxy far from the owner learns too late that a move has paused writes. */
+/**
+ * Retries a batch that the fence has refused, once, if it is a single statement of which the client has seen nothing. A proxy
+ * far from the owner learns too late that a move has paused writes, and the retry then waits for the move like any statement.
+ */
 export function repeat(session: SessionContext): void {
   const { recorder, client } = session
   session.enter(PASSING)
@@ -107,7 +115,10 @@ function replayAfterHome(session: SessionContext, key: Key, error: Buffer): void
   relocate(session, key, 'home', error)
 }
 
-/** A replay compares whole responses. If the client has only the start of one, it gets all that came before the refusal. */
+/**
+ * A replay can compare only whole responses. If the client has only the start of one, such as the first rows of a result, this
+ * sends it the held-back responses that came before the refusal.
+ */
 function completeAnswer({ recorder, toClient, client }: SessionContext, refusal: Buffer): void {
   const recording = recorder.read()
   if (recording !== undefined && Replay.of(recording) !== undefined) return
@@ -120,9 +131,15 @@ function completeAnswer({ recorder, toClient, client }: SessionContext, refusal:
 }
 
 /**
- * Rolls the transaction back, to play it again at the owner of `target`. No response may be outstanding.
+ * Rolls the transaction back, to play it again at the owner of `target`. Call it only when the database has answered every
+ * message. It has three parts:
+ * 1. Check that the recording can be replayed. If not, return the reason, and leave the transaction running.
+ * 2. Route the transaction by the new key.
+ * 3. In the background (`work`): roll back, move the session, put settings for the fence before the recorded messages, and send
+ *    them again. From here on, an obstacle fails the transaction (`failWith`).
  *
- * @param cause with `home`, the transaction keeps its route, and waits for the home before the replay
+ * @param cause the client has `named` a tenant, or the transaction writes `global` rows, or it uses `rows` of a tenant that it
+ *   has not named. With `home`, it keeps its route, and waits until the home accepts writes before the replay
  * @param refusal the fence's error among the responses that the client has not got
  * @returns the error that says why it cannot be done, or undefined if the replay has begun
  */
@@ -144,7 +161,8 @@ export function relocate(
   const outdated = [MIXED.replayed, GLOBAL_WRITES.relocated, ...(replayValue ? [GLOBAL_WRITES.visitor] : [])]
   const taken = recorded && outdated.reduce(withoutSetting, recorded)
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
-  // A driver that waits for a description has prepared its first statement before the recording began.
+  // A driver that waits for a Describe's result has prepared the unnamed statement before the recording began. The check below
+  // needs that Parse too.
   const bindsUnnamed = taken.sent.some((whole) => whole[0] === CLIENT.bind && watch.statementOf(whole) === undefined)
   const sent = unnamed !== undefined && bindsUnnamed && needsUnnamed(taken.sent) ? [unnamed, ...taken.sent] : taken.sent
   if (!mayReplay({ ...taken, sent }, watch.statementOf))
@@ -152,7 +170,8 @@ export function relocate(
   // A replay would run the canceled statement again, and nobody would cancel it a second time.
   if (taken.received.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
     return cannotReplay('one of its statements was canceled')
-  // A database that cannot commit a mixed transaction refuses the write again, and the second replay goes to the home.
+  // If the home could not repeat the transaction's reads, it stays: it is replayed here, as a mixed transaction. A database
+  // that cannot commit one refuses the write again, and the second replay goes to the home.
   const stays = cause === 'global' && !recorder.hasStayed && shouldStay(session, sent, refusal !== undefined)
   const [key, reason] = stays ? [session.destinations.routedKey(session.upstream.key), 'rows'] : [target, cause]
   // This `Replay` only shows that one is possible, and fills the session's phase during the move. The real one may begin with
@@ -163,6 +182,7 @@ export function relocate(
   const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
   // True if the key belongs in another database than the session, and no move of a tenant is the cause.
   const isOwnedElsewhere = session.upstream.isOwnedElsewhere(key)
+  // A use of something that each database has for itself, such as NOTIFY or a local table, would be lost in another database.
   const use = statements
     .filter((each) => !session.locks.isPortable(each))
     .map((each) => localUse(each, session.destinations.catalog.forSessions.localTables))
@@ -170,7 +190,8 @@ export function relocate(
   if (use !== undefined && isOwnedElsewhere && !tenancy.returnsBy(key)) return usesLocal(use)
 
   const { isSkipping } = exchange
-  // No ReadyForQuery has reported a BEGIN in the open batch yet.
+  // The transaction status for the client if the replay is given up. No ReadyForQuery has reported a BEGIN in the open batch
+  // yet.
   const status = exchange.isInBatch && session.transaction.boundaries.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
   const heldBack = session.toClient.isEmpty ? Buffer.of() : session.toClient.take()
@@ -198,6 +219,7 @@ export function relocate(
   const work = async (): Promise<Resumed> => {
     const hasWritten = mayHaveWritten && (await askHasWritten(session))
     await session.step((signal) => undoAttempt(session, isSkipping, signal))
+    // Whether the added settings may be made by a SELECT, whose snapshot would come before the client's first statement.
     const mayTakeSnapshot = !session.router.settings.keepsSnapshot && ![...statements, current].some(mayChooseMode)
     session.reportParameters(before)
     if (hasWritten) return failWith(isOwnedElsewhere ? namedTooLate(undefined) : TENANT_IS_MOVING)
@@ -205,8 +227,8 @@ export function relocate(
       const obstacles = await session.step((signal) => readObstacles(server, watch, signal))
       if (obstacles.length > 0) return failWith(cannotLeave(obstacles))
     }
-    // A global write may refer to rows of this database, so the home must have applied them. A tentative one needs the
-    // latest global rows. Undefined means canceled.
+    // The destination must have applied this database's commits: a global write at the home may refer to rows from here, and a
+    // tentative one needs the latest global rows. Undefined means that the client has canceled.
     const writesGlobal = reason === 'global' || replayValue !== undefined
     const isCurrent = !writesGlobal || (await unlessCanceled(session, () => session.isHomeCurrent(key)))
     if (isCurrent !== true) return failWith(isCurrent === false ? HOME_IS_BEHIND : CANCELED)
@@ -223,13 +245,16 @@ export function relocate(
       keepPrepared(session, taken)
       return failWith(CANCELED)
     }
-    // The replay uses and deallocates these statements once more.
+    // The first attempt has deallocated these statements, and the replay will use them again. Those in `missing` are prepared
+    // at their next use.
     if (watch.deallocated.length > 0) session.upstream.known = undefined
     for (const [name, { sql, types }] of watch.deallocated)
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
     const visitsHome = reason === 'global' || (writesGlobal && !tenancy.isAwayFrom(session.destinations.homeKey))
     const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined, mayTakeSnapshot)
-    // Rows that keep the ids of the first attempt would not match `currval`. A bare `x` is a replay value without any ids.
+    // `MIXED.replayed` tells the database to write global rows tentatively, and gives it the ids that the first attempt has
+    // generated. Reused ids would not match `currval`, so a transaction that calls it gets a bare `x`, a replay value without
+    // ids.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
     const value = cause === 'home' ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
     recorder.replayedWith = value
@@ -239,7 +264,8 @@ export function relocate(
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
     replay.isUnseen = taken.received.length === 0
     replay.isBlock = statements[0]?.shape.begins === true
-    // A transaction that differs after a wait for the home needs no replay at its next attempt, so it is not counted.
+    // `kind` identifies the statements in the statistics by which `giveUp` recognizes replays that always differ. A replay
+    // after a wait for the home is not counted, because the transaction's next attempt needs none.
     if (replay.isChecking && cause !== 'home' && !isRepeatable(session, statements))
       replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
     return { name: 'replaying', replay }
@@ -248,6 +274,7 @@ export function relocate(
   return undefined
 }
 
+/** Whether a statement may set a transaction mode, such as the isolation level, that must come before the first snapshot. */
 const mayChooseMode = (given: Statement | undefined): boolean =>
   given !== undefined && !given.shape.isAtomic && (given.sql === undefined || NEEDS_NO_SNAPSHOT.test(given.sql))
 
@@ -307,7 +334,7 @@ export const permanentRefusal = (neededReplay: boolean): SqlError =>
     : refusalError(namedRefusal('two-owners'))
 
 /**
- * Adds the setting that tells the fence what to check at the commit.
+ * Adds the setting that tells the database's check at the commit that the transaction runs away from its session's database.
  *
  * @param visitor the tenant of a transaction that goes to the home
  */
@@ -346,6 +373,7 @@ async function undoAttempt(
   exchange.restart(IDLE)
 }
 
+/** Returns the responses with `error` in place of the fence's refusal. */
 function replaced(answers: Buffer, refusal: Buffer | undefined, error: SqlError): Buffer {
   const at = refusal === undefined ? -1 : answers.indexOf(refusal)
   if (refusal === undefined || at < 0) return answers

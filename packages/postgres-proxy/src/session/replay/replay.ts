@@ -1,7 +1,11 @@
-// A transaction that has begun in the wrong database is rolled back and replayed at its tenant's owner. That is safe only if
-// it gets the same responses there: a client that has read a balance of 100 must not commit a write based on it where the
-// balance is 90. This file compares the responses. In a recording, `sent` is the client's messages, and `received` the responses
-// that it has received.
+// Checks a replay: a transaction that has begun in the wrong database is rolled back, and run again in the one that owns its
+// tenant. That is safe only if it gets the same responses there: a client that has read a balance of 100 must not commit a
+// write based on it where the balance is 90. `relocation.ts` starts a `Replay`, `requests.ts` asks it whether the next message
+// may be sent, and `answers.ts` gives it each response to compare.
+//
+// A recording has the messages that the client has `sent`, and the responses that it has `received`. This file also builds and
+// edits recordings: for a BEGIN that the proxy answers itself until it knows the database, and for a setting that the proxy
+// puts before a replayed transaction.
 
 import { OWN_STATEMENT, statement } from '../../server-connection.ts'
 import type { MessageReader } from '../../wire/message-reader.ts'
@@ -124,8 +128,11 @@ const isRow = (type: number | undefined): boolean => type === SERVER.dataRow || 
 const withRows = (rows: string[], essence: string): string => rows.splice(0).toSorted().join('') + essence
 
 /**
- * The progress of one replay. The client has acted on the responses that it got, so the new ones must be equal. If any of
- * them is about rows, the rest of the transaction waits until that is known, because it may commit.
+ * The progress of one replay. The client has acted on the responses that it got, so the new ones must be equal.
+ * 1. While `isChecking`, only the messages that were answered in full are sent again, and their responses are compared. The
+ *    rest of the transaction waits, because it may commit. This step is skipped if no response has told the client about rows.
+ * 2. The rest is sent. Responses that the client already has are still compared and dropped.
+ * 3. Once `hasCaughtUp`, responses are new to the client, and the replay is over.
  */
 export class Replay {
   /** A response has differed. */
@@ -151,6 +158,7 @@ export class Replay {
   #rowBytes = 0
   /** The number of messages whose responses are compared before the rest is sent. */
   readonly #checked: number
+  /** The number of recorded messages that get a response. */
   readonly #recorded: number
   #sentCount = 0
 
@@ -172,6 +180,8 @@ export class Replay {
 
   /** Creates a replay. Returns undefined if the client has rows of a message that is not answered in full. */
   static of(recording: Recording): Replay | undefined {
+    // `last` is the position of the last response that tells about rows. `added` counts the messages of the proxy's own
+    // settings, each of which has one response.
     const last = recording.received.findLastIndex((whole) => !isAsynchronous(whole[0]) && reportsRows(whole))
     let added = 0
     while (addedAt(recording.sent, added) !== undefined) added += SETTING_MESSAGES
@@ -197,7 +207,10 @@ export class Replay {
     return !this.isChecking && this.#comparedCount >= this.#expected.length
   }
 
-  /** Allows the next message to fail, unless the client has its response already. All earlier messages must be answered. */
+  /**
+   * Called when a cancel request would fail the next message. Returns false if the client already has that message's whole
+   * response. Otherwise the message's error will go to the client. All earlier messages must be answered.
+   */
   letFail(type: number): boolean {
     if (this.hasCaughtUp) return true
     if (
@@ -218,7 +231,12 @@ export class Replay {
     if (this.isWaiting) this.isChecking = false
   }
 
-  /** Compares the current message of the database. @returns whether the client has it; undefined until it has arrived */
+  /**
+   * Compares the current message of the database with the response that the client got, and sets `differs` if they differ.
+   *
+   * @param translated the form in which the client would get the message, if the proxy replaces it
+   * @returns whether to drop the message as a repetition; undefined until all of it has arrived
+   */
   compare(reader: MessageReader, translated: Buffer | undefined): boolean | undefined {
     const { type, size } = reader
     // Asynchronous messages are not compared. A notice is assumed to be a repetition; the others go to the client.

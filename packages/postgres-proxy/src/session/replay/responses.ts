@@ -1,6 +1,7 @@
 // Matches the responses in a recording with the messages that caused them. A recording has what a client has sent (`sent`) and
-// got (`received`) in one transaction, so that the proxy can replay it: roll it back, and run it again in another database. The
-// replay needs to know which messages were answered in full. `Exchange` is the proxy's model of the wire protocol.
+// got (`received`) in one transaction, so that the proxy can replay it: roll it back, and run it again in another database.
+// `replay.ts` needs to know which messages were answered in full, and `finished-reads.ts` which responses belong to a read. The
+// recording is fed to an `Exchange`, the proxy's model of the wire protocol, which counts the unanswered messages.
 
 import { CLIENT, HEADER_BYTES, SERVER } from '../../wire/messages.ts'
 import { Exchange } from '../exchange.ts'

@@ -1,6 +1,8 @@
-// Shortens the pause that a client sees when its tenant moves. The new owner's fence (its check of tenant ownership) opens a
-// moment after the route changes. Waiting for that in the proxy would cost another round trip between regions. So the proxy
-// sends a query that waits for the fence, with the client's batch right behind it.
+// Shortens the pause that a client sees when its tenant moves to another database, its new owner. That database's fence (its
+// check of tenant ownership) begins to accept writes a moment after the route changes. Waiting for that in the proxy would cost
+// another round trip between regions. So the proxy sends a query that waits for the fence, with the client's batch right behind
+// it. `requests.ts` passes `aheadOf(session)` to `Upstream.settle`, which calls it with the query of `fenceWait` once the
+// session is connected to the new owner.
 //
 // A batch is what a client sends up to a Sync, or one Query. A key is an encoded tenant. A token, such as `g3.e1`, identifies
 // one period of ownership; its generation (3) rises with each new owner.
@@ -49,8 +51,9 @@ export function fenceWarmUp(type: KeyType, key: Key): Buffer {
 }
 
 /**
- * Builds a transaction that waits until the fence admits the tenant in this generation of its ownership, or fails. SQL
- * cannot wait for a notification, so one session of the tenant polls, and the others sleep on its advisory lock.
+ * Builds a transaction that waits until the fence admits the tenant in this generation of its ownership, or fails after a time
+ * limit. `meridian.open_token` returns the token under which the database accepts the tenant's writes. SQL cannot wait for a
+ * notification, so one session of the tenant polls, and the others sleep on its advisory lock.
  */
 export function fenceWait(
   server: ServerConnection,
@@ -70,7 +73,11 @@ export function fenceWait(
   return Buffer.concat([...beginOwn(server), statement(wait, []), COMMIT])
 }
 
-/** Lets the batch that waits in the proxy wait at the new owner instead, if it may. */
+/**
+ * Returns a function that sends the client's waiting batch to the new owner, behind the query `wait`. It resolves to false if
+ * the batch may not go ahead or was skipped, and the batch then goes on waiting in the proxy. `permit` creates the
+ * transaction's right to use that database.
+ */
 export const aheadOf =
   (session: SessionContext): Ahead =>
   async (wait, permit) => {
@@ -89,6 +96,7 @@ export const aheadOf =
     session.transaction.commitRisk.sent(first)
     // `question` asks for the commit's LSN in the same round trip: see `session/early-receipt.ts`.
     const question = first?.shape.isAtomic === true ? session.receipt.question() : []
+    // The batch is running by now. Do the bookkeeping of a normal send, and consume its messages without sending them again.
     const onFenceOpen = (): void => {
       session.ended.signal.throwIfAborted()
       session.transaction.admit(permit(session.events))
@@ -143,7 +151,7 @@ async function sendAhead(
     server.isAsking = false
     return true
   }
-  // Any other batch ends with its own Sync.
+  // The wait has failed, and the database skips all up to a Sync. A Query needs one added; any other batch ends with its own.
   if (batch[0] === CLIENT.query) peer.socket.write(SYNC)
   for (let left = 1 + question.length; left > 0; left--) await skipTo(SERVER.ready)
   await askOwn(server, signal, () => server.ask([ROLLBACK], signal))

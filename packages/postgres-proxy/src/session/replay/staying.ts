@@ -1,7 +1,7 @@
-// A transaction whose first write is to a global table is normally replayed (rolled back and run again) at the home, the owner
-// of the global tables. That would fail for `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no copy of
-// tenant 57. So such a transaction is replayed in its present database, as a mixed transaction: one whose global rows are sent
-// to the home at the commit.
+// Tells `relocation.ts` where to replay (roll back and run again) a transaction whose first write is to a global table, one
+// that belongs to no tenant. Normally that is the home, the database that owns the global tables. That would fail for `BEGIN;
+// SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no replica of tenant 57. So such a transaction stays: it is
+// replayed in its present database, which sends the changed global rows to the home at the commit.
 
 import { staysForGlobalWrite } from '@meridian/postgres/routing'
 import type { Statement } from '../../sql/statements.ts'
@@ -37,5 +37,6 @@ export function shouldStay(session: SessionContext, sent: readonly Buffer[], isR
     upstream.key === undefined
       ? isRefused && destinations.owners.some(({ address, holdsAll }) => address === home.clientAddress && !holdsAll)
       : !destinations.hasCopyAt(upstream.key, home.clientAddress)
+  // `rewinds` marks a text with ROLLBACK TO.
   return staysForGlobalWrite(analyses, { rewinds: statements.some(({ shape }) => shape.rewinds), homeLacksRows })
 }
