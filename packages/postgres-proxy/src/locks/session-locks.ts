@@ -12,7 +12,7 @@
 // 3. The lock connection runs a Query at once, and a Bind when its Execute reaches `admitExecute`.
 // 4. The session sends `placeholder` to its own database, and calls `sent`.
 // 5. `substitute` replaces the placeholder's response.
-// The methods of steps 1 to 3 return an `Admission`: the message may go on (`RUN`), fails, or waits and is then offered again.
+// An `Admission` is the verdict on the client's current message: it may go on (`RUN`), fails, or waits and is offered again.
 // `AGAIN` waits until all earlier messages are answered, and `INCOMPLETE` until the rest of the message has arrived.
 //
 // In a replay, the proxy rolls a transaction back, and runs it again in the database that owns its tenant. The transaction has

@@ -1,11 +1,17 @@
 // Handles each message of a client: finds the tenant that it names, decides whether and where it may run (`judge`), moves the
-// session there (`mayBegin`), and sends it. A handler returns false if the message has to wait, and is called again with the
-// same message later. `session.aside` runs work of the proxy while the client waits, and causes that next call when it is done.
+// session to that database (`mayBegin`), and sends it. `session.ts` calls `takeRequest` for each message. A handler returns
+// false if the message has to wait, and is called again with the same message later. `session.aside` runs work of the proxy
+// while the client waits, and causes that next call when it is done.
 //
-// A batch is what a client sends up to a Sync, or one Query. The prelude buffers messages until the tenant is known, and a
-// plain BEGIN may be answered by the proxy for the same reason. The permit is a transaction's right to use its database. The
-// fence is a database's check of tenant ownership; when it refuses a write, the transaction is replayed: rolled back, and run
-// again at the owner. A key is an encoded tenant, and a message's meaning is what it does to the tenant.
+// Terms:
+// - A batch is what a client sends up to a Sync, or one Query. `exchange` tracks which messages the database has yet to answer.
+// - A key is an encoded tenant. A message's meaning is what it does to the tenant; it is an object if the message names one.
+// - The prelude buffers messages until the tenant is known. A plain BEGIN may be answered by the proxy for the same reason.
+// - The permit is a transaction's right to use its database, which lasts while that database owns the tenant.
+// - The fence is a database's check of tenant ownership. When it refuses a write, the transaction is replayed: rolled back, and
+//   run again in the database that owns the tenant.
+// - A boundary is a statement after which the route must be checked although the database is not idle, such as COMMIT AND
+//   CHAIN.
 
 import { LinkedAbort, systemClock } from '@meridian/loop'
 import { LoginRefused } from '../login/refusals.ts'
@@ -56,6 +62,7 @@ export function takeRequest(session: SessionContext): boolean {
     return false
   }
   if (NEEDS_OWNER[type] === -1) throw violation(`a client may not send a message of type ${type}`)
+  // A query of the proxy has been sent behind the client's commit, and nothing may follow until that commit is answered.
   if (session.receipt.isDue) return session.block()
   if (!session.longTexts.isMessageReady()) return false
   switch (phase.name) {
@@ -101,12 +108,13 @@ function whileBegun(session: SessionContext, begun: Recording): boolean {
 }
 
 /**
- * Takes a message through five steps, each of which may make it wait: earlier messages, its tenant, its admission, its
- * database, and sending.
+ * Takes a message through five steps, each of which may make it wait: earlier messages, its tenant, its verdict, its database,
+ * and sending.
  */
 function whilePassing(session: SessionContext): boolean {
   const { exchange, watch, prelude } = session
   const { reader } = session.client
+  // 1. Wait for the permit, and for any earlier messages that must be answered first.
   if (exchange.isFull) return session.block()
   const meaning = watch.read(reader)
   if (meaning === 'incomplete') return false
@@ -117,6 +125,7 @@ function whilePassing(session: SessionContext): boolean {
     return session.block()
   }
   if (NEEDS_OWNER[reader.type] === 1 && !mayFollow(session)) return session.block()
+  // 2. Apply a pending cancel request, and follow a change of the tenant.
   const failure = cancellationOf(session) ?? followReportedTenant(session)
   if (failure === 'waits') return session.block()
   const mayName = failure === undefined && watch.isBegin && mayNameTenant(session)
@@ -128,6 +137,7 @@ function whilePassing(session: SessionContext): boolean {
   const scopeOrFailure = failure ?? followTenant(session, meaning)
   if (scopeOrFailure === 'waits') return session.block()
 
+  // 3. Get the verdict. A refused message still takes the next steps, because a message that fails is sent in its place.
   const { statement } = watch
   const refusal =
     scopeOrFailure instanceof SqlError
@@ -140,6 +150,7 @@ function whilePassing(session: SessionContext): boolean {
   // In a replay, the client may already have a response to this statement, so the whole transaction fails.
   if (refusal !== undefined && session.phase.name === 'replaying') session.phase.replay.refusal ??= refusal
 
+  // 4. At the start of a batch, buffer the message until its tenant is known, or move to the right database and get a permit.
   if (
     (!exchange.isInBatch || session.transaction.permit === undefined) &&
     (NEEDS_OWNER[reader.type] === 1 || !prelude.isEmpty)
@@ -151,10 +162,11 @@ function whilePassing(session: SessionContext): boolean {
     if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
     if (exchange.isIdle && session.phase.name !== 'replaying') session.begin()
   }
-  // The prelude is sent inside a batch too: an error can show that the previous batch has not ended.
+  // 5. Send. The prelude is sent inside a batch too: an error can show that the previous batch has not ended.
   if (!prelude.isEmpty) session.sendPrelude()
   const scope = scopeOrFailure instanceof SqlError ? undefined : scopeOrFailure
-  // Until now the database had the former value. A refused SET counts too, so that ROLLBACK TO shows a change.
+  // Record the setting's new value only now, because the database had the former one until this message. A refused SET is
+  // recorded too, so that the proxy sees a change when it asks for the tenant after ROLLBACK TO.
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
   const isCall = reader.type === CLIENT.functionCall
   const isRepetition = isRepeated(session)
@@ -174,6 +186,7 @@ function mayFollow(session: SessionContext): boolean {
   const { boundaries } = session.transaction
   if (boundaries.due !== undefined && !closeBoundary(session)) return false
   if (exchange.isAnswered) return true
+  // A commit is sending rows of global tables to the database that owns them, and a statement right behind it would miss them.
   if (session.transaction.globalWrite.hasRequest) return session.isAnswered()
   // A ROLLBACK TO would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return session.isAnswered()
@@ -185,7 +198,11 @@ function mayFollow(session: SessionContext): boolean {
   return !session.router.mayCommitWait && !session.locks.hasRun && session.router.mayBePipelined
 }
 
-/** Follows the tenant that the database has reported. @returns undefined if the current message may go on */
+/**
+ * Routes the transaction by the tenant that `findTenant` has read from the database's settings.
+ *
+ * @returns undefined if the current message may go on
+ */
 function followReportedTenant(session: SessionContext): SqlError | 'waits' | undefined {
   const { type } = session.client.reader
   if (session.transaction.reportedTenant === undefined) return undefined
@@ -219,7 +236,7 @@ function closeBoundary(session: SessionContext): boolean {
   return session.phase.name !== 'aside'
 }
 
-/** Whether a batch that begins now may belong to another transaction than those on their way. */
+/** Whether a batch that begins now may belong to a later transaction than the messages that were already sent. */
 const mayBeNext = ({ exchange, transaction: { boundaries, hasSent } }: SessionContext): boolean =>
   hasSent && (exchange.status !== IN_TRANSACTION || boundaries.hasEnding)
 
@@ -262,6 +279,7 @@ function judge(
   }
 }
 
+/** Runs the wait that a verdict has asked for. If it fails with an SqlError, `judge` refuses the statement with that error. */
 async function wait(session: SessionContext, until: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const startMs = systemClock.nowMs()
   using interruption = new LinkedAbort(session.ended.signal)
@@ -321,7 +339,10 @@ function mayChangeSession({ tenancy }: SessionContext, meaning: Meaning): boolea
 const namesTenant = ({ tenancy }: SessionContext, meaning: Meaning): boolean =>
   typeof meaning === 'object' && meaning.isLocal && tenancy.keyOf(meaning) !== undefined
 
-/** Sends a stand-in that fails in the database. The client gets `error` in place of that failure. */
+/**
+ * Refuses the current message. The database gets a stand-in, a message that must fail, so that it aborts the transaction by its
+ * own rules. The client gets `error` in place of that failure.
+ */
 function refuse(session: SessionContext, error: SqlError): true {
   const shape = session.watch.statement?.shape
   const begins = error === CANCELED && shape?.begins === true && !shape.isBegin
@@ -354,12 +375,13 @@ function deferBegin(session: SessionContext, begun: Recording): true {
 }
 
 /**
- * Whether a batch may go to the present database. If not, and the session is idle, this is where it moves: `session.settle`
- * (`context.ts`) calls `Upstream.settle` (`upstream.ts`), which waits for the owner of the present key, connects there, and
- * restores the session's state. The result is false meanwhile, and the same message is handled again afterwards.
+ * Whether a batch may go to the present database. If not, and the session is idle, this starts its move: `session.settle` waits
+ * for the owner of the present key, connects there, and restores the session's settings and prepared statements. The result is
+ * false meanwhile, and the same message is handled again afterwards.
  *
  * @param meaning what the batch's first message means for the route
- * @param maySendAhead that message may be sent ahead to a new owner without a further check
+ * @param maySendAhead if the tenant is moving, that message may wait at the new owner instead of in the proxy
+ *   (`replay/send-ahead.ts`)
  */
 function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boolean): boolean {
   const { tenancy, exchange, phase } = session
@@ -385,7 +407,8 @@ function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boole
     const ahead = isAlone ? aheadOf(session) : undefined
     const isBegun = phase.name === 'replaying' && phase.replay.isOnlyBegin
     const settle = async (): Promise<Resumed | void> => {
-      // The client has responses to the messages that any other replay begins with, so those cannot fail.
+      // A cancel request may end this wait by failing the transaction's first message. That is impossible in a replay, unless
+      // it is only a deferred BEGIN, because the client already has the responses to the first messages.
       if (phase.name === 'replaying' && !isBegun) return session.settle()
       const isSettled = await unlessCanceled(session, () => session.settle(ahead).then(() => true))
       return isSettled === true ? undefined : failHeld(session, isBegun)

@@ -1,3 +1,11 @@
+// The event loop of one client session in the proxy. `proxy.ts` creates a `Session` for each client after its login.
+//
+// `#fromClient` gives each message of the client to `requests.ts`, and `#fromServer` gives each response of the database to
+// `answers.ts`. Those decide about the message, and fill the buffers `toServer` and `toClient`, which this file writes to the
+// sockets. A message that has to wait stays in the input (`isBlocked`), and `#fromServer` offers it again when something has
+// changed. All shared state is in a `SessionContext`. Its `upstream` is the connection to the present database, which changes
+// (the session moves) when another database owns the session's tenant.
+
 import { unlessAborted } from '@meridian/loop'
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
@@ -33,20 +41,28 @@ export interface SessionEvents {
 }
 
 /**
- * Passes messages between a client and the database of its tenant, while that database owns the tenant. The proxy creates one
- * for each client after its login. This class moves the bytes, and `requests.ts` and `answers.ts` decide about each message.
+ * Passes messages between a client and the database of its tenant, while that database owns the tenant.
  *
- * The session is in one phase at a time (`phase.ts`). It is normally `passing`. In `begun`, the proxy has answered a BEGIN
- * itself. In `replaying`, a rolled-back transaction runs again in another database. The client waits in `aside` for work of the
- * proxy, in `committed` for replication, and in `ahead` for a batch that waits at its tenant's new owner.
+ * The session is in one phase at a time (`phase.ts`):
+ * - `passing`: the normal phase.
+ * - `begun`: the proxy has answered a BEGIN itself, because only the next statement may show the database.
+ * - `replaying`: a rolled-back transaction runs again in another database.
+ * - `aside`, `committed`, `ahead`: the client waits for work of the proxy, for the replication of its commit, or for its
+ *   statement that was sent to the new owner of a moving tenant.
+ * - `aborting`, `aborted`: the proxy rolls back a transaction that may no longer use its database, and then answers the client
+ *   itself until the client ends that transaction.
  */
 export class Session {
   readonly #context: SessionContext
   readonly #events: SessionEvents
+  /** Limits how long this session's messages are handled without a pause, so that other sessions get their turn. */
   readonly #slice = new TimeSlice(() => this.#fromServer())
   /** The next response waits for a read lease, the database's promise that it still owns the tenant. */
   #isWithheld = false
-  /** A COPY has failed while data was passing. Nothing answers that data, so its end must finish the transaction. */
+  /**
+   * A COPY has failed while a message with its data was still passing. No response will follow that message, so the transaction
+   * has to be finished when the message ends.
+   */
   #isEndDue = false
 
   constructor(client: Peer, destinations: Destinations, upstream: Upstream, events: SessionEvents) {
@@ -78,8 +94,8 @@ export class Session {
   }
 
   /**
-   * Called periodically. Moves an idle session after its tenant without waiting for the next statement: nobody may go on
-   * listening, or hold a lock, at a former owner.
+   * Called periodically. If the tenant of an idle session has moved, the session follows without waiting for its next
+   * statement, because nobody may go on listening for notifications, or hold an advisory lock, at a former owner.
    *
    * @returns the move, if one has begun
    */
@@ -92,7 +108,7 @@ export class Session {
     if (isBusy(context.phase) || !context.isIdle || !context.upstream.isLeftBehind) return leaveFormerHome(context)
     return context.aside(async () => {
       await context.settle()
-      // A ReadyForQuery starts the idle timeouts there.
+      // Send a bare Sync, because the new database starts its idle timeouts only with a ReadyForQuery.
       if (context.client.reader.unread === 0 && !context.exchange.isInBatch)
         await context.step((signal) => context.server.ask([], signal))
     })
@@ -230,6 +246,7 @@ export class Session {
     this.#isWithheld = !isCovered && context.phase.name !== 'aborting'
     const mayRead = (): boolean =>
       !server.isAsking && !server.hasBackgroundRequest && !this.#isWithheld && !context.hasEnded
+    // The router withholds a result while it has yet to confirm that this database was the right one for the statement.
     const isConfirmed = (): boolean => {
       this.#isWithheld = !context.router.mayPass(server.peer.reader.type)
       return !this.#isWithheld
@@ -243,7 +260,7 @@ export class Session {
       if (context.isAnswered()) reroute(context, phase.reroute)
       else context.toServer.flush(server.peer.socket)
     }
-    // Without a Sync on its way, the client waits for the error.
+    // The error is normally held back until ReadyForQuery. The client has sent no Sync, so none would come: release the error.
     else if (phase.name === 'refused' && context.exchange.isInBatch) context.enter(PASSING)
   }
 

@@ -1,3 +1,7 @@
+// Keeps track of the tenant by which a client session is routed. Each session has one `Tenancy`. `naming.ts` and `requests.ts`
+// update it when a statement sets the tenant, and `commit.ts` ends its transaction. `upstream` is the session's connection,
+// which goes to the database that owns `upstream.key`.
+
 import { refusal } from '@meridian/postgres/routing'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
@@ -21,7 +25,7 @@ export class Tenancy {
   key: Key | undefined
   /** The tenant that the running transaction has named. */
   named: Key | undefined
-  /** The session has named a tenant for a transaction before. */
+  /** An earlier transaction has named its own tenant, so the proxy expects that again, and delays a BEGIN until it knows. */
   namesTransactions = false
   /** What the running transaction has done to the session's tenant. `undone`: a rollback may have taken that back. */
   change: 'set' | 'reset' | 'undone' | undefined
@@ -40,7 +44,7 @@ export class Tenancy {
   hasChangedOwner = false
   /** The tenant that the transaction had when its visit began. The wrapper distinguishes "no tenant" from "no visit". */
   #visitOrigin: { readonly key: Key | undefined } | undefined
-  /** The transaction is placed by this key, and not by that of the session. */
+  /** The key by which a diverted transaction is routed, instead of the session's. */
   #route: Key | undefined
   /** Restores the tenant that the session had before a SET that has not reached a database yet. */
   #undoPendingSet: (() => void) | undefined
@@ -82,7 +86,7 @@ export class Tenancy {
     return this.#visitOrigin !== undefined && !this.#areApart(this.#visitOrigin.key, key)
   }
 
-  /** Whether the transaction is placed in another database than that of this key. */
+  /** Whether the transaction is routed to another database than the owner of this key. */
   isAwayFrom(key: Key | undefined): boolean {
     return this.#areApart(key, this.#upstream.key)
   }
@@ -230,9 +234,10 @@ export class Tenancy {
 }
 
 /**
- * Returns the error for a transaction that can no longer go to its tenant's database.
+ * Returns the error for a transaction that has named its tenant too late to go to that tenant's database.
  *
- * @param globalTable a table that it has written, and that only the home region may write
+ * @param globalTable a table that the transaction has written, if it is a global one: one that belongs to no tenant, and is
+ *   owned by a single region
  */
 export const namedTooLate = (globalTable: string | undefined): SqlError =>
   globalTable === undefined

@@ -1,3 +1,6 @@
+// What the proxy remembers about a client's running transaction, as `session.transaction`. The handlers of the session's
+// messages fill it in. A transaction runs in the database that owns its tenant, and its route is the choice of that database.
+
 import type { Naming } from '../sql/statement-watch.ts'
 import { CommitRisk } from './commit-risk.ts'
 import { GlobalWrite } from './global-write.ts'
@@ -12,17 +15,21 @@ import { RoutingBoundaries } from './routing-boundaries.ts'
  * therefore kept in `Tenancy` and `SessionRouter`.
  */
 export class Transaction {
-  /** The statements after which the route has to be checked again. */
+  /** Finds the statements, such as COMMIT AND CHAIN, after which the route has to be checked although the database is not idle. */
   readonly boundaries = new RoutingBoundaries()
   /** Whether the transaction has written a global table, which every region copies. */
   readonly globalWrite = new GlobalWrite()
+  /** Tells whether the statements can have committed a change, in case the session ends without their responses. */
   readonly commitRisk = new CommitRisk()
   #permit: Permit | undefined
   #hasSent = false
   #isCommitHandled = false
   #reportedTenant: Naming | undefined
 
-  /** The right to use the present database, held from the transaction's first message to its last response. */
+  /**
+   * The right to use the present database, held from the transaction's first message to its last response. It is lost if the
+   * tenant moves to another database meanwhile, and the proxy then rolls the transaction back.
+   */
   get permit(): Permit | undefined {
     return this.#permit
   }
@@ -69,7 +76,7 @@ export class Transaction {
     this.#reportedTenant = undefined
   }
 
-  /** Notes that the transaction's messages are about to be sent again from the first. */
+  /** Notes that the proxy is about to run the transaction again from its first message, normally in another database. */
   beginReplay(): void {
     this.#hasSent = false
     this.boundaries.clear()

@@ -1,5 +1,6 @@
 // The proxy routes a statement by the tenant in the session's settings. If a text changes that setting in a way that the proxy
 // cannot read, it normally asks the database afterwards. This file handles the texts for which that would be too late.
+// `requests.ts` calls it for such a text, and gets an `Admission`: the verdict to run the text, or to wait and ask again.
 
 import { systemClock } from '@meridian/loop'
 import { refusal } from '@meridian/postgres/routing'
@@ -17,7 +18,8 @@ const CANNOT_FOLLOW = refusalError(refusal('unclear-tenant', { remedy: KEY_HINT 
  * `SELECT log_in('ann'); SELECT * FROM orders`. It could read a stale copy, so it runs only in a database that owns all tenants.
  */
 export function admissionOfUnclear({ destinations, upstream, server, transaction }: SessionContext): Admission {
-  // The statement is judged again when the session has reached its database.
+  // The session is not in its tenant's database yet: its transaction has no permit to run here, and could not get one. The
+  // caller moves the session first, and asks again there.
   if (transaction.permit === undefined && !upstream.isSettled) return RUN
   const { login, holdMs } = upstream.options
   // `copy` polls which tenants the database owns, and how recent its replica of the others is.

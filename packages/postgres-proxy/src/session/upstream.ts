@@ -1,9 +1,15 @@
-// A session's side towards the databases. Between transactions, `settle` waits until the tenant has a usable owner, connects
-// there, and restores the session's settings and prepared statements.
+// Holds a client session's connection to its present database (`server`), and replaces that connection when the session has to
+// move: because it has changed its tenant, or the tenant has got another owner. `proxy.ts` opens an `Upstream` at the login.
+// Before a transaction, the session checks `isSettled`. If that is false, it calls `settle`, which repeats these steps:
+// 1. Wait until the tenant has an owner, and its writes are not frozen.
+// 2. If the owner is another database, read the session's state (settings and prepared statements), and restore it there.
+// 3. Wait until the owner's fence is open, and the proxy has a read lease.
 //
-// The map says which database owns a key (an encoded tenant). The fence is that database's own check of ownership, and a
-// read lease its short-lived promise to this proxy. A transfer freezes the tenant's writes, and then makes a standby (a
-// region with a copy) the owner. Spares are idle connections to other databases.
+// The map (`destinations`) says which database owns a key (an encoded tenant). The fence is that database's own check of
+// ownership, which is open while it accepts the tenant's writes. A read lease is the database's short-lived promise to this
+// proxy that it still owns the tenant. A transfer freezes the tenant's writes, and then makes a standby (a region with a
+// replica) the owner. A token identifies one period of ownership, and its generation rises with each new owner. Spares are idle
+// connections to other databases.
 
 import { isDeepStrictEqual } from 'node:util'
 import { LinkedAbort, unlessAborted } from '@meridian/loop'
@@ -39,7 +45,10 @@ export interface UpstreamOptions extends PermitOptions {
   readonly key: Key | undefined
 }
 
-/** Sends a batch to the new owner, where it waits for the fence. False if it has not run. */
+/**
+ * Sends the client's waiting messages to the new owner behind `wait`, a query that waits there for the fence to open
+ * (`replay/send-ahead.ts`). Resolves to false if they have not run.
+ */
 export type Ahead = (wait: Buffer, permit: (events: PermitEvents) => Permit) => Promise<boolean>
 
 /** The state of one call of `settle`. */
@@ -52,6 +61,7 @@ interface SettleState {
   readonly needsUnnamed: boolean
   /** The session moves because it has changed its tenant. Such a session often comes back, so the old connection is kept. */
   readonly mayReturn: boolean
+  /** The session's state, once it has been read. */
   state?: SessionState | undefined
   /** Set if `state` was known without asking the database. */
   known?: KnownState | undefined
@@ -68,11 +78,12 @@ export class Upstream {
   missing = new Map<string, Buffer>()
   /** The state that the session has brought to `server`, until something may have changed it. */
   known: KnownState | undefined
+  /** For the latency meter: whether the last move had to wait for reading the state, and for restoring it. */
   lastMove: MoveWaits = { hasRead: false, hasRestored: false }
   #stateRows: readonly Row[] | undefined
   readonly #options: UpstreamOptions
   #key: Key | undefined
-  /** The key for which `server` was last right. */
+  /** The key for which the session was last found in the right database. */
   #placedKey: Key | undefined
   /** The version of the map at which the session was last found in the right database. -1 forces a new check. */
   #settledAt = -1
@@ -88,11 +99,12 @@ export class Upstream {
     this.#placedKey = this.#key = options.key
   }
 
-  /** Logs in at the owner, also while it is frozen. @throws SqlError for the client; the reason of `signal` */
+  /** Logs in at the tenant's owner, even while the tenant is frozen. @throws SqlError for the client; the reason of `signal` */
   static async open(options: UpstreamOptions, signal: AbortSignal): Promise<Upstream> {
     const { destinations, key } = options
     const server = await hold(options, key, signal, async ({ clientAddress }) => {
-      // A lost owner does not answer. To wait for it would add a whole step to the failover.
+      // Abort the login as soon as the map shows another owner. A lost owner does not answer, and waiting for the login's time
+      // limit would prolong the failover.
       using left = new LinkedAbort(signal)
       using _ = destinations.onChange(() => {
         const found = destinations.find(key)
@@ -151,8 +163,8 @@ export class Upstream {
   }
 
   /**
-   * Returns the permit for a transaction that has begun when the fence had the generation of `token`. Its responses wait for
-   * the read lease.
+   * Returns the permit for a transaction that was sent ahead, and has begun when the fence opened with the generation of
+   * `token`. If the proxy has no read lease of that generation yet, the responses wait for one.
    */
   #permitAhead(key: Key, token: Token, events: PermitEvents): Permit {
     if (this.isSettled && this.#settled?.lease.token.generation === token.generation) return this.permit(events)
@@ -216,10 +228,11 @@ export class Upstream {
   }
 
   /**
-   * Waits, and changes `server`, until `isSettled`. Only between transactions.
+   * Waits, and changes `server`, until `isSettled`. Call it only between transactions.
    *
-   * @param onMove is called as soon as `server` is another one
-   * @param ahead a batch that may be sent before the session is settled. Then this returns
+   * @param watch what the proxy has read from the session's statements, such as the names of its settings
+   * @param onMove called with the former connection as soon as `server` has changed
+   * @param ahead may send the client's waiting messages before the session is settled. If they run, this returns at once
    * @param interruption ends the wait between two attempts, and leaves the connection usable
    * @param needsUnnamed the unnamed statement must exist on arrival, instead of being prepared at its next use
    * @throws SqlError that ends the session; the reason of `signal`
@@ -254,6 +267,7 @@ export class Upstream {
       }
       return this.#waitForFence(settling, fence, key)
     }
+    // `hold` repeats the attempt for at most `holdMs`, until it returns a connection. A `NotYet` says why it has to wait.
     await hold(this.#options, this.#key, signal, attempt, interruption)
   }
 
@@ -279,8 +293,8 @@ export class Upstream {
   }
 
   /**
-   * Copies the session's state to the standbys while the tenant is frozen. That takes a round trip to each database, for
-   * which the freeze has time.
+   * Copies the session's state to the standbys while the tenant is frozen, because one of them is about to become the owner.
+   * The session has to wait during the freeze anyway, so this round trip costs it nothing.
    */
   async #waitOutFreeze(settling: SettleState, destination: Destination, step: Step): Promise<NotYet> {
     const standbys = settling.isWarm === true ? [] : this.#standbys(destination)
@@ -310,7 +324,8 @@ export class Upstream {
     const hasRows = this.#stateRows !== undefined
     const state = (settling.state ??= await this.#readState(settling, step).catch(giveUp))
     const opened = await unlessAborted(opening, settling.interruption ?? settling.signal).catch(giveUp)
-    // The unnamed statement is most often used up. If not, its Parse travels with its Bind.
+    // The client rarely uses the unnamed statement again, so it is not restored now. Its Parse is sent with its next Bind, if
+    // any.
     const deferred = settling.mayReturn && !settling.needsUnnamed ? watch.unnamed : undefined
     const restored = await this.#restore(opened, state, deferred ? undefined : watch.unnamed, step)
     const { server, missing } = restored
@@ -320,7 +335,8 @@ export class Upstream {
     const left = { server: this.server, had: state, missing: this.missing }
     this.server = server
     this.missing = missing
-    // Only a session that changes its database often gains from the analysis of each statement.
+    // Keeping the state known (`known-state.ts`) needs an analysis of each statement, which pays off only for a session that
+    // changes its database often.
     const catalogJson = this.#options.destinations.catalog.json
     this.known = settling.mayReturn ? { state, catalogJson, mayHaveIds: false } : undefined
     settling.onMove(left.server)
@@ -330,9 +346,9 @@ export class Upstream {
   }
 
   /**
-   * Resets the connection that the session leaves. It must keep nothing that the state lacks, such as the last id, or a
-   * setting whose name the proxy does not know. A session that returns at once does not wait for that: the database works in
-   * order.
+   * Resets the connection that the session leaves, so that it can be kept as a spare. It must keep nothing that `state` lacks,
+   * such as the value of `currval`, or a setting whose name the proxy does not know. The reset is normally sent without waiting
+   * for its response: if the session returns at once, the database still runs the reset first.
    *
    * @param known set if the connection has no other settings than those of `state`
    */
@@ -360,13 +376,15 @@ export class Upstream {
     return await ahead(wait, (events) => this.#permitAhead(key, token, events))
   }
 
+  /** Returns `server` if the session is settled, and otherwise why it has to wait. Throws if waiting cannot help. */
   #waitForFence(settling: SettleState, fence: FenceWatch, key: Key): NotYet | ServerConnection {
     const { server } = this
     if (server.peer.isClosed)
       throw new SqlError(SQLSTATE.connectionFailure, `the connection to the database at ${server.address} was lost`)
     if (this.isSettled) return server
     if (fence.failure instanceof SqlError) throw fence.failure
-    // Neither the proxy's role nor this session's can log in, so only a new session can open the watch again.
+    // The connection that polls the fence can log in neither with the proxy's role nor with this session's. Only the login of a
+    // new session can open it again.
     if (fence.refusedKeys === this.#options.login.keysFor) throw fence.failure?.cause
     if (fence.leaseOf(key)?.state === 'expired')
       return {
@@ -378,6 +396,10 @@ export class Upstream {
     return { why: settling.failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
   }
 
+  /**
+   * Returns the session's state: the known one, the cached rows, or the result of a new query. Throws if the session has an
+   * obstacle, something that cannot be recreated in another database, such as a temporary table.
+   */
   async #readState(settling: SettleState, step: Step): Promise<SessionState> {
     const { watch } = settling
     const [{ server }, stateRows, { typeLists }] = [this, this.#stateRows, this.#options.destinations]
@@ -417,6 +439,7 @@ export class Upstream {
     return had === undefined ? spare : await this.#restore(spare, had, watch.unnamed, step)
   }
 
+  /** Gives a connection the session's state. Returns the same `spare` object if the connection has that state already. */
   async #restore(spare: Spare, state: SessionState, unnamed: Buffer | undefined, step: Step): Promise<Spare> {
     const hasTypes = this.#options.destinations.typeLists.isCurrent(spare.server.address)
     const isSame = spare.had === state || (unnamed === undefined && hasTypes && isDeepStrictEqual(spare.had, state))

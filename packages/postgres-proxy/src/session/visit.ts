@@ -5,8 +5,9 @@ import { refusalError } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'
 
-// Refuses what a transaction must not do while the proxy runs it in another database than its session's. For example, a
-// NOTIFY there would not reach the listeners, and a statement behind COMMIT in the same text would run in the wrong region.
+// Refuses what a transaction must not do while the proxy runs it in another database than its session's, because the
+// transaction's tenant or rows are owned there. For example, a NOTIFY there would not reach the listeners, and a statement
+// behind COMMIT in the same text would run in the wrong region. `requests.ts` calls `refusalAway` before it sends a statement.
 // Only SQL texts are read here. At the commit, `meridian.check_relocated` in the database checks what functions, views and
 // triggers have done.
 
@@ -21,10 +22,13 @@ export function refusalAway(
   // A transaction is diverted if it is routed apart from its session, and visiting if the application has not asked for that.
   if (!tenancy.isDiverted) return undefined
   const hasLeftOwner = (): boolean => tenancy.hasChangedOwner || tenancy.isAwayFrom(tenancy.key)
+  // `work` means that further statements follow a COMMIT or ROLLBACK in the same text.
   if (statement.shape.afterEnd === 'work' && hasLeftOwner()) return refusalError(refusal('text-after-end'))
   // The text may undo the choice of the tenant with ROLLBACK TO, and go on before the proxy can check the route.
   if (transaction.boundaries.hidesUndoing(statement) && hasLeftOwner())
     return refusalError(refusal('text-after-savepoint'))
+  // A portable statement is a call of advisory lock functions that the proxy runs on a separate connection, so it works
+  // anywhere.
   const use =
     tenancy.isVisiting && !locks.isPortable(statement)
       ? localUse(statement, destinations.catalog.forSessions.localTables)
