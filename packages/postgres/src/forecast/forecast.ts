@@ -197,6 +197,7 @@ function missingIndexes({ probePlan }: StatementAnalysis, catalog: Catalog): str
   })
 }
 
+/** Whether the proxy can still serve a statement in a database that lacks tenants, by forwarding it or by asking all owners. */
 const isServed = ({ route }: RankedStatement): boolean => route === 'forwarded' || route === 'probed'
 
 /** Reads `pg_stat_statements` and the catalog, and changes nothing. @param tables the kinds that the tables will have */
@@ -218,6 +219,7 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
         continue
       }
       for (const sql of missingIndexes(analysis, catalog)) indexes.add(sql)
+      // The calls of a PREPARE are those of its EXECUTEs, so it is analyzed with an EXECUTE appended.
       const prepared = PREPARED.exec(analysis.shape)?.[1]
       const run = prepared
         ? {

@@ -15,20 +15,23 @@ import { selectionOf, tryOut } from './trial.ts'
 import type { Circumstances, Outcome, Placement } from './trial.ts'
 
 /**
- * What a statement needs of the places of tenants. A session with a tenant has the needs of rows only for statements that can
- * reach any tenant.
+ * A condition on where tenants live, which must hold for a statement to work. In a session with a tenant, the conditions on rows
+ * and copies apply only to statements that can reach any tenant.
  *
- * - `one-owner`: it locks rows of any tenant, generates an id for one, cannot run on a copy, prepares a transaction, or changes
- *   what all databases must have alike. So its database must own all tenants.
- * - `tenant-at-home`: it writes or locks rows of a tenant, and also what stays behind when the tenant moves.
- * - `rows-of-one-owner`: it writes rows of any tenant. It needs a complete copy, and the rows must have one owner.
- * - `complete-copy`: it may read rows of any tenant. So its database must have a current copy of all of them.
- * - `row-in-copy`: it finds its tenant by a key or a global row, or reads a tenant and cannot go to its owner. So its
- *   database must have the rows.
- * - `at-home`: it uses an advisory lock, LISTEN, NOTIFY or a large object, or holds global rows and cannot leave. So its database must be the home.
- * - `owner-at-home`: the same in a session with a tenant. So the home must own that.
- * - `tenant-with-home`: its transaction writes or locks both a tenant and global rows. So the home must own that tenant.
- * - `mixed-write`: the same, and it writes the global rows. The home counts such transactions for each tenant.
+ * - `one-owner`: the statement's database must own all tenants. The statement locks rows of any tenant, generates an id for one,
+ *   cannot run on a copy, prepares a transaction, or changes what all databases must have alike.
+ * - `tenant-at-home`: the tenant must not move away. The statement writes or locks its rows, and also uses something that would
+ *   stay behind.
+ * - `rows-of-one-owner`: the statement writes rows of any tenant. It needs a copy of all tenants, and the rows must have one
+ *   owner.
+ * - `complete-copy`: the statement may read rows of any tenant, so its database must have a current copy of all of them.
+ * - `row-in-copy`: the statement's database must have the rows. The statement finds its tenant by a key or a global row, or reads
+ *   a tenant and cannot go to its owner.
+ * - `at-home`: the statement's database must be the home. The statement uses an advisory lock, LISTEN, NOTIFY or a large object,
+ *   or writes or locks global rows and cannot leave.
+ * - `owner-at-home`: the same in a session with a tenant, so the home must own that tenant.
+ * - `tenant-with-home`: the transaction writes or locks both a tenant and global rows, so the home must own that tenant.
+ * - `mixed-write`: the same, but the transaction writes the global rows. The home counts such transactions for each tenant.
  */
 export type Need =
   | 'one-owner'
@@ -86,6 +89,11 @@ export function needsOf(
   return needs
 }
 
+/**
+ * Tries the statement out in imagined clusters of two databases (`trial.ts`), and turns each refusal into a need. The cases are:
+ * another tenant has moved away, the home is elsewhere, some databases lack tenants, and the statement's own tenant has moved.
+ * `alone` tries it without regard to the earlier statements of its transaction.
+ */
 function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): Needed[] {
   const { hasTenant } = circumstances
   const narrowed = hasTenant ? { ...analysis, ...analysis.bySettings } : analysis
@@ -144,7 +152,7 @@ function needOfRows(
   return { need: 'row-in-copy', why: whyRowInCopy(analysis), route: isRefused ? undefined : 'forwarded' }
 }
 
-/** Only the rows that such a statement finds show whether it has two owners, in which case a database refuses it. */
+/** Whether a statement may write tenants of two owners, which a database refuses. Only the rows that it finds can tell. */
 function mayWriteSeveralTenants(analysis: StatementAnalysis): boolean {
   const { reach, writes, targetPins, copyTenant, insertsOneRow } = analysis
   if (reach !== 'open' || !writes.has('tenant') || (targetPins ?? copyTenant) !== undefined) return false

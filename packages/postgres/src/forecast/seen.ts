@@ -40,7 +40,10 @@ export function shownText(shape: string): string {
 
 type Entry = Omit<SeenStatement, 'calls' | 'agoMs'> & { calls: number; lastMs: number }
 
-/** Counts the statements that have a need. Of each need and route it keeps a limited number, so a flood hides no other. */
+/**
+ * Counts the statements that have a need, for all sessions of a proxy. It keeps a limited number for each pair of need and route,
+ * and evicts the least called. So many different statements with one need cannot push out those with another.
+ */
 export class SeenStatements {
   readonly refused: RefusedStatements
   readonly #nowMs: () => number

@@ -15,11 +15,13 @@ import type { Need, Needed } from './need.ts'
 /** Whether a transaction has written rows, or only locked them. The verb continues "This transaction". */
 type Hold = 'writes' | 'locks' | undefined
 
+/** Returns the stronger of what a statement does to one kind of rows, and of what its transaction has done `before`. */
 const holdOf = ({ writes, locks }: StatementAnalysis, kind: 'tenant' | 'global', before?: Hold): Hold =>
   writes.has(kind) ? 'writes' : (before ?? (locks.has(kind) ? 'locks' : undefined))
 
 /** Derives the needs of the statements of one transaction, with regard to the statements before them. */
 export class TransactionNeeds {
+  /** What the transaction has done so far to tenant rows, and to global rows. */
   #tenant: Hold
   #global: Hold
   /** What binds the transaction to the database of its session, such as `uses NOTIFY`. */

@@ -1,6 +1,7 @@
 // Plays one statement through the proxy's own routing function, in an imagined cluster of two healthy databases: the session's
-// `own` and one `other`. This shows what a placement of tenants would do to the statement, such as whether `UPDATE orders ...`
-// still works after its tenant has moved. `routing/facts.ts` explains each fact that is invented here.
+// `own` and one `other`. `need.ts` uses such trials to learn what a placement of tenants would do to the statement, such as
+// whether `UPDATE orders ...` still works after its tenant has moved. No SQL is run. `routing/facts.ts` explains each fact that
+// is invented here.
 //
 // A tenant's owner is the one database that may write it, and the home is the database that writes global rows. Pins are the
 // values that confine a statement to certain tenants. Its `reach` is `open` if it may use any tenant.
@@ -34,7 +35,10 @@ export interface Circumstances {
   readonly hasTenant: boolean
   /** The things, such as advisory locks, that the session is content to share only within its region. */
   readonly regional: readonly PerDatabase[]
-  /** The transaction is `regional`, as after NOTIFY, or has locked or written rows at the `home` or at its `tenant`'s owner. */
+  /**
+   * What earlier statements have bound the transaction to: the session's database (`regional`, as after NOTIFY), or the `home` or
+   * its `tenant`'s owner, by locking or writing rows there.
+   */
   readonly bond?: 'regional' | 'home' | 'tenant' | undefined
 }
 
@@ -61,7 +65,10 @@ interface Position {
 export const selectionOf = ({ probePlan, writes }: StatementAnalysis): ProbePlan['selection'] =>
   writes.size === 0 || (writes.size === 1 && probePlan?.hasOnlyTarget === true) ? probePlan?.selection : undefined
 
-/** Follows a statement from database to database, until it has run or is refused. */
+/**
+ * Follows a statement from database to database, until it has run or is refused. The loop acts as the proxy would: it calls
+ * `route`, answers an `ask`, changes the database for a `go`, and for a `run` predicts what the database's triggers would do.
+ */
 export function tryOut(analysis: StatementAnalysis, circumstances: Circumstances, placement: Placement): Outcome {
   const { bond } = circumstances
   const start = bond === 'tenant' ? placement.tenantAt : bond === 'home' ? placement.homeAt : 'own'

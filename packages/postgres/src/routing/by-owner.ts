@@ -1,5 +1,6 @@
-// Routes a statement once it is known who owns its rows. It runs at that owner, or on a complete and current copy of its rows,
-// or not at all. This prevents answers such as `DELETE 0` from a copy that does not have the row yet.
+// Chooses the route of a statement from what is known about the owner of its rows, the one database that may write them. The
+// statement runs at that owner, or on a complete and current replicated copy of its rows, or not at all. This prevents answers
+// such as `DELETE 0` from a copy that does not have the row yet. `part.ts` finds the owner, and calls `routeByOwner`.
 //
 // The fence is a database's check that refuses writes to tenants that it does not own; the proxy then replays the transaction
 // at the owner. The home is the database that owns the global tables. A statement's `pins` are the conditions that confine it
@@ -24,6 +25,15 @@ const goHome = (reason: RouteName): Route => ({ kind: 'go', to: 'home', reason }
 const goToOwner = ({ key }: Situation, reason: RouteName): Route => ({ kind: 'go', to: 'owner', key, reason })
 const lookUpKeys = ({ analysis }: Situation): Route => ({ kind: 'ask', reason: 'keys', part: analysis })
 
+/**
+ * Applies the first rule that fits:
+ *
+ * 1. A statement that needs the home, or the session's own database, goes there.
+ * 2. A statement runs here if it uses no tenant rows, if this database owns them, or if the fence can judge each inserted row.
+ * 3. A statement that only an owner can serve, such as one that locks rows, goes to that owner or is refused (`atOwner`).
+ * 4. A write goes to its owner if it can (`routeWrite`).
+ * 5. Anything else uses this database's copy if that is current, and otherwise leaves, waits or is refused (`routeRead`).
+ */
 export function routeByOwner(at: Situation): Route {
   const { reach, writes, pins, regional, onlyInserts, copyTenant } = at.analysis
   const { session, transaction, statement } = at.facts
@@ -112,7 +122,7 @@ function routeRead(at: Situation): Route {
   return routeWithoutCopy(at, copy)
 }
 
-/** Routes a statement that the copy may answer, if it is recent enough. */
+/** Runs a statement on this database's copy if the copy is recent enough for it. Otherwise it waits, is forwarded or is refused. */
 function onCopy(at: Situation): Route {
   const copy = copyFor(at)
   if (copy !== 'current' || at.facts.transaction.hasOldSnapshot()) return routeWithoutCopy(at, copy)
@@ -133,7 +143,10 @@ function atOwner(at: Situation, action: string): Route {
 const awaitFence = (at: Situation, reason: RouteName): Route =>
   mayGo(at, 'anywhere') ? goToOwner(at, reason) : run('fence-decides')
 
-/** The statement's tenants are unknown, so only a database that owns them all will do. */
+/**
+ * Handles a statement that needs the owner of tenants that are unknown, so that only a database that owns all tenants could run
+ * it. It waits while the proxy's next poll may show that this database does, and is refused otherwise.
+ */
 function atUnknownOwner(at: Situation, action: string): Route {
   const { database, statement } = at.facts
   if ((!database.hasPolled || database.state === 'owner') && !statement.isOverdue()) return wait('ownership')

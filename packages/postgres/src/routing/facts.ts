@@ -30,9 +30,11 @@ interface SessionFacts {
   readonly mayHaveObstacles: boolean
   /** The session's lock connection, a second connection to the home, holds advisory locks, or has done so in this transaction. */
   readonly usesLockConnection: boolean
+  /** The lock connection holds advisory locks now. */
   readonly holdsLocksAtHome: boolean
   /** If this is false, the settings below may be out of date. */
   readonly areSettingsKnown: boolean
+  /** `meridian.max_age`, the age that the session allows a copy to have, is a valid time. */
   readonly hasValidMaxAge: boolean
   readonly isSerializable: boolean
   /** All statements of the transaction read one snapshot, as under REPEATABLE READ. */
@@ -53,7 +55,7 @@ export interface TransactionFacts {
   readonly isReplaying: boolean
   /** The transaction is open and sound, and the proxy is free to roll it back and begin it again. */
   readonly mayBeginAgain: boolean
-  /** The transaction is routed apart from its session, because it has named a tenant or the proxy has led it. */
+  /** The transaction is routed by another tenant than its session: it has named one, or the proxy has chosen one for it. */
   readonly isDiverted: boolean
   /** The proxy has led the transaction away from the database of its tenant, or of its session. */
   readonly isAway: boolean
@@ -89,8 +91,12 @@ export interface TransactionFacts {
 /** The database in which the statement is about to run. The proxy polls it for the state of its copy. */
 interface DatabaseFacts {
   /**
-   * What the last poll has found, if there was one. `owner`: the fence has every range, though one may be frozen for a move.
-   * `complete`: the database has a copy of all other tenants. `coming`: it will. `absent`: no complete copy is planned.
+   * What the last poll has found, if there was one:
+   *
+   * - `owner`: the database owns every range of tenants, though one may be frozen (paused) for a move.
+   * - `complete`: it has a copy of all tenants that it does not own.
+   * - `coming`: it has or is getting such a copy, but some part does not follow its owner now.
+   * - `absent`: it keeps no copy of some tenants.
    */
   readonly state: 'owner' | 'complete' | 'coming' | 'absent' | undefined
   /** The database owns every tenant, and no move has begun. */
@@ -184,6 +190,7 @@ export type ProbeExtent = 'local' | 'remote'
 interface Answers {
   /** The analysis under the session's settings, which may confine the statement, as under row-level security. */
   underSettings(): StatementAnalysis | undefined
+  /** Whether a statement, or one part of it (its write or its read), names no other tenant than that of the session. */
   namesOnlySessionTenant(part: StatementAnalysis): boolean
   ownerOf(part: StatementAnalysis): Owned
   /** Which rows the look-ups of keys can see: `some` under row-level security, and `none` for lack of a privilege. */

@@ -58,7 +58,16 @@ interface Refuse {
 }
 
 /**
- * The statement is routed again once the caller has fetched the fact that the reason names.
+ * The statement is routed again once the caller has fetched the fact that the reason names:
+ *
+ * - `settings`, `lock-settings`: the settings that govern reads, or advisory locks.
+ * - `setting-values`: the application's settings that may name the tenant, as under row-level security.
+ * - `obstacles`: the session's state that cannot move to another database, such as temporary tables.
+ * - `possible-uses`: whether the statement really uses a feature that databases do not share.
+ * - `shadowing`: whether the name in a DDL statement means a temporary relation.
+ * - `keys`: the tenants of the rows that the statement names by key. `visible-rows`: whether such a row may be hidden.
+ * - `next-owner`: the next database in which to look for a missing row.
+ * - `probes`: the tenants that the statement's conditions select.
  *
  * @internal
  */

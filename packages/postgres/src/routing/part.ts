@@ -1,14 +1,27 @@
-// Finds the owner of the rows of a statement, the one database that may write them, and routes the statement by that. It asks
-// for the cheapest facts first, and for each only if the route depends on it:
+// Routes one part of a statement: finds out which database owns the rows that the part can reach, and lets `routeByOwner`
+// (`by-owner.ts`) choose the route for that owner. `route` (`route.ts`) calls this file when the session's database does not own
+// every tenant. Most statements are a single part. One that writes a known tenant and reads all tenants has two: the write, and
+// the read.
+//
+// A tenant's owner is the one database that may write it. Other databases may have a replicated copy, which lags. The home is the
+// database that owns the global tables. A transaction changes its database by a replay: the proxy rolls it back, and sends its
+// statements again. To forward it is to replay it at a database with a copy of all tenants. The checks are the proxy's rules
+// against reading an incomplete or old copy, and can be switched off.
+//
+// Finding the owner can cost queries. This code runs none itself: it returns a route of the kind `ask`, and the proxy fetches the
+// fact and calls again. Each fact is asked for only if the route depends on it, in this order:
 //
 // 1. The session's settings.
 // 2. Look-ups, which find the tenants of rows that the statement names by their keys, as in `WHERE id = 7`.
 // 3. Probes, which are queries with the statement's own conditions, if it would otherwise be forwarded or refused.
 // 4. Obstacles, which are session state that cannot move, such as temporary tables, if the transaction is about to leave.
 //
-// Other databases may have a lagging copy of the rows. A transaction leaves by a replay: it is rolled back, and sent again
-// elsewhere. Forwarding is a replay at a database with a copy of all tenants. The checks are the proxy's rules against using an
-// incomplete or old copy, and can be switched off. `facts.ts` defines the values of `owner`.
+// `routeByOwner` is pure, so it is called again whenever more is known. `routePart` first tries it with an unknown owner, which
+// is enough for most reads. `routeFound` calls it with the owner that the statement's values name, and again with the owner that
+// probes have found. `confirmed` calls it once more if obstacles keep the session from leaving.
+//
+// A `Situation` is a part with the facts and its `owner`: `here`, `elsewhere`, `frozen` (here, but paused, as for a move),
+// `unasked` (a look-up has yet to run), `missing` (a look-up has found no row), or `unknown` (no single owner can be named).
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
@@ -21,8 +34,8 @@ import { mayGo } from './pinning.ts'
 import { refusal } from './reasons.ts'
 
 /**
- * Routes a statement in a database that does not own every tenant. One that writes a known tenant and reads all tenants is routed
- * as two parts, the write and the read.
+ * Returns the route of one part. Its `reach` is `none` if it uses no tenant table, and `open` if it may reach any tenant.
+ * `regional` is set if it is tied to its database, as by NOTIFY, and `unproven` if it runs code that the analyzer cannot follow.
  */
 export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   const { reach, writes, locks, regional, unproven } = analysis
@@ -32,7 +45,8 @@ export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
     if (!facts.session.areSettingsKnown && !facts.transaction.hasFailed) return { kind: 'ask', reason: 'settings' }
     if (!facts.session.hasValidMaxAge && reach !== 'none') return refuse(refusal('invalid-max-age'))
   }
-  // Most reads run whoever owns their rows.
+  // First try without knowing the owner. A current copy answers a plain read whoever owns the rows, which saves the look-ups.
+  // Only the answer `run` is kept. Any other may change once the owner is known, so `routeFound` decides again.
   const unknown: Situation = { analysis, facts, owner: 'unknown' }
   const onlyReads = !writes.has('tenant') && unproven === undefined && analysis.needsLatest !== true
   const forAnyOwner = onlyReads ? routeByOwner(unknown) : undefined
@@ -43,7 +57,10 @@ export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   return mayLeaveOut(unknown) ? { ...outcome, mayLeaveOut: true } : outcome
 }
 
-/** Returns the situation with the owner that the statement's values name, or the question that comes first. */
+/**
+ * Returns the situation with the owner that the statement's values name. Returns a route instead if a fact has to be fetched
+ * first, or if the search for a missing row ends in a refusal.
+ */
 function findOwner(unknown: Situation): Situation | Route {
   const { analysis, facts } = unknown
   const { session, transaction, database, answers } = facts
@@ -55,6 +72,7 @@ function findOwner(unknown: Situation): Situation | Route {
   const at: Situation = { ...unknown, ...owned, completeCopy: lacksRows ? database.completeCopy() : undefined }
   if (at.owner !== 'missing' || transaction.hasFailed) return at
 
+  // A look-up has found no row here. The rest decides whether the row may exist all the same, hidden or in another database.
   const onlyInserts = analysis.onlyInserts === true
   // An application that chooses its own keys may insert a row before its parent, if the foreign key is deferred.
   if (onlyInserts && session.hasTenant && analysis.pins.some(({ key }) => key?.isReusable))
@@ -82,7 +100,10 @@ function searchOwners(at: Situation): Situation | Route {
   return nextOwner === 'moving' ? refuse(refusal('row-may-be-moving')) : { ...at, ...nextOwner }
 }
 
-/** Routes by the owner that the statement's values name, or else by the one that probes find. */
+/**
+ * Routes by the owner that the statement's values name. If the statement would then be forwarded, be refused, or wait out an
+ * outage, probes may still find a single owner of its rows, and the statement is routed again by that owner.
+ */
 function routeFound(at: Situation): Route {
   const outcome = routeByOwner(at)
   if (!areChecksOn(at.facts)) return withoutChecks(at, outcome)
@@ -95,7 +116,8 @@ function routeFound(at: Situation): Route {
   const there: Situation = { ...at, owner: probed.owner, key: probed.key }
   if (probed.owner === 'here' || probed.owner === 'frozen')
     return { ...confirmed(there, routeByOwner(there)), reliesOnProbes: extent }
-  // A complete copy can serve the later reads of the transaction too.
+  // After probes of this database only, forwarding is preferred to the owner that they found, because a copy of all tenants can
+  // serve the later reads of the transaction too.
   const prefersCopy = isForwarding(outcome) && extent === 'local'
   return probed.owner === 'elsewhere' && mayGoThere && !prefersCopy
     ? confirmed(there, routeByOwner(there))
@@ -104,7 +126,10 @@ function routeFound(at: Situation): Route {
 
 const isForwarding = (outcome: Route): boolean => outcome.kind === 'go' && outcome.to === 'complete-copy'
 
-/** Returns where probes should run, or undefined if they cannot improve on this outcome. */
+/**
+ * Returns where probes should run: only in this database (`local`), or at all other owners too (`remote`). Returns undefined if
+ * they cannot improve on `outcome`, the route without them.
+ */
 function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
   const { probePlan, reach, locks, ownerOnly } = at.analysis
   const { session, transaction, database } = at.facts
@@ -122,11 +147,13 @@ function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
   return shouldAskOwners(at, outcome) ? 'remote' : 'local'
 }
 
+/** Whether the probes should also run at the other owners, which is useful only if this database keeps no copy of some tenants. */
 function shouldAskOwners(at: Situation, outcome: Route): boolean {
   const { session, transaction, database } = at.facts
   // Other owners cannot tell what they had when the transaction took its snapshot.
   if (copyFor(at) !== 'absent' || (session.keepsSnapshot && transaction.isOpen) || !database.hasOwners()) return false
-  // Forwarding serves a read whoever owns its rows. A write would have to come back, and an earlier one be replayed.
+  // A plain read is simply forwarded. Asking the owners pays if the alternative is a refusal, or if a write is involved: a
+  // forwarded write would still have to go on to its owner, and an earlier write would have to be replayed.
   return outcome.kind === 'refuse' || at.analysis.writes.size > 0 || (transaction.isOpen && transaction.hasWritten)
 }
 
@@ -141,7 +168,13 @@ function withoutChecks({ analysis, facts }: Situation, outcome: Route): Route {
     : { ...run('checks-are-off'), isUnchecked: true }
 }
 
-/** Returns the outcome if the transaction's snapshot, its outstanding responses and the session's state allow it. */
+/**
+ * Makes the last checks of a route, and returns it unless one of them intervenes:
+ *
+ * 1. Any route but a plain `run` first waits for the database's outstanding responses.
+ * 2. A statement that would run on too old a snapshot restarts its transaction, if that is possible.
+ * 3. A transaction that would leave is routed again as one that must stay, if its session has obstacles.
+ */
 function confirmed(at: Situation, outcome: Route): Route {
   const { session, transaction, answers } = at.facts
   if (outcome.kind === 'run' && !needsNewSnapshot(at)) return outcome
@@ -167,7 +200,10 @@ function needsNewSnapshot(at: Situation): boolean {
   return isOnCopy && needsLatest(at) && transaction.hasUnusedSnapshot()
 }
 
-/** Whether a statement is a read that a replay can leave out, in a transaction whose next database may lack its rows. */
+/**
+ * Whether a later replay of the transaction may skip this statement. That matters for a plain read if some database lacks
+ * tenants: the transaction may go there for a write, and could not repeat the read there.
+ */
 function mayLeaveOut({ analysis, facts }: Situation): boolean {
   const { session, transaction, database, statement } = facts
   const mustStay = transaction.hasWritten && !transaction.hasWrittenOnlyGlobal
@@ -187,8 +223,8 @@ function isPlainRead(analysis: StatementAnalysis): boolean {
 }
 
 /**
- * Decides whether a later replay may skip this read. It must repeat a read of another owner's rows, because the copy may have
- * been stale, and repeating the read prevents a lost update.
+ * Marks a read that runs here as one that a later replay may skip, unless another database owns its rows. Such a read uses a copy
+ * that may be stale, so the replay must repeat it to prevent a lost update. Telling the two apart may need a look-up.
  */
 function leftOutUnlessStale(unknown: Situation, outcome: Route): Route {
   if (unknown.facts.transaction.isForwarded) return { ...outcome, mayLeaveOut: true }

@@ -3,9 +3,9 @@
 // ids are generated only at the owner of their rows. Likewise, a change of the schema would reach one database only, and a
 // prepared transaction is found only where it was prepared. A session can opt out with `SET meridian.regional`.
 //
-// This file routes or refuses the statements that use such things, which it calls uses. The home is the database that writes the
-// global tables, and an owner is the one database that may write a tenant. A local table is not replicated. A route of the kind
-// `ask` makes the proxy fetch a fact, and call again.
+// This file routes or refuses the statements that use such features. `route` (`route.ts`) calls it, and a "use" is the name of
+// one feature, such as `notify`. The home is the database that writes the global tables, and an owner is the one database that
+// may write a tenant. A local table is not replicated. A route of the kind `ask` makes the proxy fetch a fact, and call again.
 
 import { quoteName } from '../db/quoting.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
@@ -34,7 +34,7 @@ const ownsAll = ({ database }: Facts): boolean | undefined =>
   database.ownsAll || (database.state === 'owner' || !database.hasPolled ? undefined : false)
 const isHome = ({ database }: Facts): boolean | undefined => database.isHome()
 
-/** Where each use works as in one PostgreSQL. Undefined means that it is not known yet. */
+/** For each use, whether it works in this database as it would in a single PostgreSQL. Undefined if that is not known yet. */
 const IS_SAFE: Readonly<Record<PerDatabase, (facts: Facts) => boolean | undefined>> = {
   locks: isHome,
   'row-locks': isHome,
@@ -105,6 +105,11 @@ export function routeUses(analysis: StatementAnalysis, facts: Facts, ofRows: Rou
   )
 }
 
+/**
+ * Narrows the uses down in three steps: `unsafe` ones are not known to work in this database, `unmet` ones are not allowed by
+ * `meridian.regional` either, and `checked` ones are those for which the proxy's checks are switched on. If none remains, the
+ * statement keeps the route `ofRows`. Otherwise it is refused, after a wait if it is still unknown whether the use is safe.
+ */
 function routeCertainUses(
   analysis: StatementAnalysis,
   uses: readonly PerDatabase[],

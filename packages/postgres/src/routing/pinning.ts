@@ -1,11 +1,14 @@
-// Decides whether a transaction may leave its database. It leaves by a replay: the proxy rolls it back, and sends its messages
-// to the other database. That would lose its row locks, and the other database would refuse its writes, because only the
-// owner of a tenant may write that. The home is the database that owns the global tables.
+// Decides whether a transaction may leave its database, or is pinned to it. The routing rules in this directory ask `mayGo`
+// before they send a statement elsewhere. A transaction leaves by a replay: the proxy rolls it back, and sends its messages to
+// the other database. So a transaction that has locked rows must stay, or it would lose the locks. One that has written a tenant
+// must stay too, because only that tenant's owner accepts the write. The home is the database that owns the global tables.
+//
+// Each reason to stay is called a bond. `BONDS` has the test for each, and `BONDS_AGAINST` says which apply to which destination.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import type { Situation, TransactionFacts } from './facts.ts'
 
-/** A transaction changes its database at most so often. */
+/** The most times that a transaction may change its database. Each change is a hop. */
 const HOPS_MAX = 3
 
 /** Returns what ties the transaction to its region, by this statement or an earlier one. The phrase continues "this transaction". */
@@ -38,7 +41,8 @@ const BONDS = {
   'too-many-hops': ({ facts }) => facts.transaction.hops >= HOPS_MAX,
   // The session has state that cannot move, such as temporary tables.
   'session-state': ({ hasObstacles }) => hasObstacles === true,
-  // A complete copy would repeat the write without the owner of its rows.
+  // The transaction may have written a tenant here. A replay at a database with a copy of all tenants would repeat that write
+  // outside the tenant's owner.
   'may-have-written-before-forwarding': (at) => at.completeCopy !== undefined && mayHaveWritten(at),
   'may-have-written': mayHaveWritten,
   'regional-use': (at) => regionalUseOf(at) !== undefined,
@@ -87,9 +91,9 @@ export const whyPinned = (at: Situation, destination: Destination): Bond | undef
 export const mayGo = (at: Situation, destination: Destination): boolean => whyPinned(at, destination) === undefined
 
 /**
- * Whether a transaction whose first write is global should write its global rows in its present database, as a mixed
- * transaction, and not be replayed at the home. That replay would fail for
- * `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no copy of tenant 57.
+ * Whether a transaction whose first write is global should stay in its present database, and not be replayed at the home. It then
+ * commits together with the home, as a mixed transaction. For example, a replay of
+ * `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` would fail if the home has no copy of tenant 57.
  *
  * @param analyses those of all statements that the replay would run
  * @param rewinds one of them is ROLLBACK TO

@@ -31,7 +31,10 @@ export function route(analysis: StatementAnalysis, facts: Facts): Route {
   return ofRows.kind === 'run' ? routeUses(analysis, facts, ofRows) : ofRows
 }
 
-/** Routes a statement by the rows that it can reach. */
+/**
+ * Routes a statement by the rows that it can reach. The cases that need no search for an owner come first, and `part.ts` handles
+ * the rest. `route` then checks, with `routeUses`, the features that databases do not share, such as NOTIFY.
+ */
 function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   const { database, statement, transaction, answers } = facts
   if (statement.isRejected) return run('transaction-has-failed')
@@ -70,8 +73,9 @@ function usesOnlyNamedTenant(analysis: StatementAnalysis, facts: Facts): boolean
 }
 
 /**
- * Whether a transaction that has gone to the home for a global write may read its tenant from the home's copy. It has waited
- * until the home had that tenant's rows, and `meridian.check_visit` checks its reads at the commit.
+ * Whether a transaction that the proxy has taken to the home for a global write may read its own tenant from the home's copy.
+ * Before the transaction went there, the proxy waited until the home had that tenant's rows. The stored function
+ * `meridian.check_visit` checks the transaction's reads at the commit.
  */
 function mayReadAtHome(analysis: StatementAnalysis, { transaction, database }: Facts): boolean {
   const { reach, writes, locks, ownerOnly, unproven } = analysis

@@ -2,8 +2,9 @@
 // tenant is restricted to eu-west, us-east lacks its rows, and cannot answer `SELECT count(*) FROM accounts`. If another owner
 // keeps a copy of every tenant, the transaction is forwarded there. A copy that only lags is awaited. The rest is refused.
 //
-// A tenant's owner is the one database that may write it. A copy is `current`, `late` if it lags, or `absent` if it lacks
-// tenants. A statement is overdue once it has waited as long as the proxy allows.
+// `by-owner.ts` calls this file as its last resort. A tenant's owner is the one database that may write it. A copy is `current`,
+// `late` if it lags, or `absent` if it lacks tenants. The proxy learns that state by polling the database. A statement is overdue
+// once it has waited as long as the proxy allows. A bond is a reason why a transaction cannot leave its database.
 
 import { needsLatest } from './demands.ts'
 import { asksOwnership } from './facts.ts'
@@ -27,7 +28,11 @@ export function causeOf({ analysis, owner }: Situation): string {
  */
 const remedyOf = ({ owner }: Situation): string => (owner === 'elsewhere' ? 'Use two transactions' : NAME_TENANT)
 
-/** @param copy the state of this database's copy. If it is `current`, the transaction's snapshot is older than that */
+/**
+ * Forwards the statement, makes it wait for the copy, or refuses it.
+ *
+ * @param copy the state of this database's copy. `current` means that only the transaction's snapshot is too old
+ */
 export function routeWithoutCopy(at: Situation, copy: 'current' | 'late' | 'absent'): Route {
   const { database, statement } = at.facts
   if (copy === 'current') return refuse(refusalOfSnapshot(at))
