@@ -1,4 +1,5 @@
-// Answers the question that precedes every transaction: which database owns this tenant, and may it be used now?
+// Answers the question that precedes every transaction: which database owns this tenant, and may it be used now? `proxy.ts`
+// creates one `Destinations` for all its sessions, so this class also holds the caches and connections that they share.
 //
 // The map, which comes from the control plane, assigns ranges of keys (encoded tenants) to databases, and may be stale. So the
 // proxy also polls each database's fence, its own record of the shards (parts of ranges) that it owns. Each poll renews a read
@@ -66,7 +67,7 @@ export class Destinations implements Disposable {
   readonly proxyId: number = randomInt(2 ** 31)
   /** Rises whenever the routes change. */
   version = 0
-  /** How many statements were sent ahead to a new owner, and wait there for its fence to open. */
+  /** How many statements were sent to a new owner during a move, and wait there for its fence to open. */
   ahead = 0
   /** The settings that name the tenant. */
   keyNames: KeyNames
@@ -79,6 +80,7 @@ export class Destinations implements Disposable {
    * because a login to a distant database takes longer than the whole commit.
    */
   readonly commitConnections = new OwnConnections('meridian commits', 60_000, 'proxy')
+  /** Connections for probes, the queries that find which tenants a statement can reach. */
   readonly probes = new OwnConnections('meridian probes', 30_000)
   readonly unused = new UnusedLeases()
   readonly watchUse = new WatchUse()
@@ -150,7 +152,12 @@ export class Destinations implements Disposable {
     return own ?? this.#routes.homeKey(this.keyspace.name)
   }
 
-  /** Without a map, begins to read the fence in the proxy's region. @returns whether that may bring routes */
+  /**
+   * While the proxy has no map, starts to poll the databases of its own region (`ownMembers`), whose fence then supplies the
+   * routes.
+   *
+   * @returns whether there is any such database to poll
+   */
   watchOwn(login: ServerLogin): boolean {
     const members = this.#isUnmapped ? (this.keyspace.ownMembers ?? []) : []
     for (const address of members) this.watch(address, login)
@@ -194,15 +201,18 @@ export class Destinations implements Disposable {
     return this.#routes.replicas(this.keyspace.name, key).some(({ clientAddress }) => clientAddress === address)
   }
 
-  /** The addresses to which a transfer can lead. */
+  /** Returns the addresses of the other databases that have a copy of this range, and so may become its owner. */
   standbys({ start, clientAddress }: Destination): string[] {
     const replicas = this.#routes.replicas(this.keyspace.name, start).filter(hasDatabase)
     return replicas.map((replica) => replica.clientAddress).filter((address) => address !== clientAddress)
   }
 
   /**
-   * Returns the lease under which a transaction may begin at a destination. The map is ahead of the fence, so a lease with a
-   * lower token is about to be frozen, unless the range was only split or merged. A move would have ended the lease.
+   * Returns the read lease under which a transaction may begin at a destination, or undefined if it has to wait.
+   *
+   * The lease must be valid and open, and its token must normally be at least that of the map. A lower token means that the map
+   * is ahead of the fence, and that the shard is about to be frozen. There are two exceptions: the shard was forced open or
+   * admits waiting transactions, or the range was only split or merged. A move would have ended the lease.
    *
    * @param server the connection on which the transaction would begin, if that is known
    */
@@ -221,6 +231,7 @@ export class Destinations implements Disposable {
     return since <= lease.token.generation && lease.token.generation < token.generation ? lease : undefined
   }
 
+  /** Returns the measurements of the round trip to a database. */
   link(address: string): Link {
     return getOrInsert(this.#links, address, () => new Link(this.#measuredFrom))
   }
@@ -273,8 +284,8 @@ export class Destinations implements Disposable {
   }
 
   /**
-   * Reopens the failed watches of databases that have sessions. Without a watch, the agent there would take this proxy for
-   * lost.
+   * Reopens the failed watches of databases that have sessions. Without a watch, the database's Meridian agent would conclude
+   * that this proxy is lost.
    */
   reopenWatches(): void {
     for (const [{ address }, login] of this.watchUse.connections)
@@ -350,13 +361,18 @@ export class Destinations implements Disposable {
     return [...this.#watches.values()].flatMap(({ starts }) => starts)
   }
 
+  /** Tells the running and the waiting transactions that the map or a fence has changed. */
   #wake(): void {
     for (const transaction of this.running) transaction.review()
     this.#releaseLeaving()
     for (const wake of this.#waiting) wake()
   }
 
-  /** Lets the transactions begin that wait for this database. A running one may depend on them, even in another proxy. */
+  /**
+   * Lets the transactions that wait for this database begin, at the database's request. That resolves a deadlock: a freeze waits
+   * for a running transaction, whose client waits for a new one that the proxy holds back, perhaps in another proxy. The leases
+   * that were given up are polled for again first.
+   */
   #admitHeld(watch: FenceWatch): void {
     if (watch.admission.state !== 'closed') return
     watch.admission.state = 'preparing'

@@ -1,7 +1,10 @@
-// Prevents stale reads at a former owner. A range is an interval of tenants with one owner, and a shard is a part of a range. A
-// database's fence, its record of the shards that it owns, refuses writes but not reads: after tenant 42 has moved away, a
-// SELECT would still return its old rows. So the proxy passes statements and responses on only under a read lease, a right of
-// short duration that it renews by polling the fence. A write lease is the database's own time-limited right to write.
+// Polls one database for the tenants that it owns, to prevent stale reads at a former owner. `destinations.ts` keeps one
+// `FenceWatch` for each database in use, and looks up its leases before a transaction begins.
+//
+// A range is an interval of tenants with one owner, a shard is a part of a range, and a key is an encoded tenant. A database's
+// fence, its record of the shards that it owns, refuses writes but not reads: after tenant 42 has moved away, a SELECT would
+// still return its old rows. So the proxy passes statements and responses on only under a read lease, a right of short duration
+// that it renews by polling the fence. A write lease is the database's own time-limited right to write.
 //
 // A freeze stops a shard before a move. It recalls the read leases by NOTIFY, and waits until each proxy confirms, has reported
 // the shard as drained (unused), or lets its lease expire. An opening is the number that a shard gets when it is opened in a
@@ -28,9 +31,11 @@ export const FENCE_EVERY_MS = 10
 const RENEW_EVERY_MS = READ_LEASE.ms / 4
 /** After this silence, either side closes the connection. That frees the locks of a proxy that is cut off. */
 const SILENT_MS = 5_000
+/** The pause before a failed watch may be replaced, ms. */
 const AGAIN_MS = 200
 /** Two failures to reach a database count as one outage if no more than this time lies between them, ms. */
 const OUTAGE_MEMORY_MS = 60_000
+/** With this many unanswered queries, no further poll is sent on demand. */
 const POLLS_MAX = 256
 /**
  * The most shards that are reported as drained. Each report is a lock in the database. A freeze of more shards costs a round
@@ -153,9 +158,11 @@ export class FenceWatch {
   failure: Error | undefined
   /** When the database last answered, or else when the proxy first tried to reach it. */
   heardAtMs: number = systemClock.nowMs()
+  /** Polls, on the same connection, how complete and recent the database's copy of other owners' tenants is. */
   readonly copy: CopyWatch = new CopyWatch((sql, onRow) => {
     if (this.#pendingQueries.length < POLLS_MAX) this.#ask(sql, onRow)
   })
+  /** Lets transactions that a freeze holds back begin for a moment, if the database asks for that to resolve a deadlock. */
   readonly admission: HeldAdmission = new HeldAdmission()
   readonly #address: string
   readonly #keyspace: ServedKeyspace
@@ -163,7 +170,10 @@ export class FenceWatch {
   readonly #closed = new AbortController()
   /** The queries that have no response yet, oldest first. */
   readonly #pendingQueries: PendingQuery[] = []
-  /** Openings that were released: only a poll after this time gives a lease again. Infinity until one is wanted. */
+  /**
+   * For each opening whose lease the proxy has given up: only a poll that is sent after this time grants a lease again. The time
+   * is Infinity until `poll` asks for that lease.
+   */
   readonly #releasedAtMs = new Map<number, number>()
   /** Openings that are reported as drained, and since when. */
   readonly #reports = new Map<number, number>()
@@ -172,6 +182,7 @@ export class FenceWatch {
   #sentAtMs = -Infinity
   #pausedAtMs = -Infinity
   #polledAtMs = -Infinity
+  /** The number of the last recall that this proxy has confirmed. */
   #confirmed = 0
   /** A recall has named an opening that no poll has shown, so its keys may be under an older lease. */
   #hasUnknownRecall = false
@@ -249,6 +260,7 @@ export class FenceWatch {
     return shards.every(({ state, lease }) => state === 'closed' || (leases[lease] ?? 0) > neededMs)
   }
 
+  /** Returns the lease on a key's shard, in whatever state. Undefined if the last poll has shown no such shard. */
   leaseOf(key: Key): ReadLease | undefined {
     const [fence, shard] = [this.#fence, this.#shardOf(key)]
     if (fence === undefined || shard === undefined) return undefined
@@ -300,6 +312,10 @@ export class FenceWatch {
     this.#closed.abort()
   }
 
+  /**
+   * Connects, listens for notifications, makes this proxy known, and then handles messages until the connection fails or is
+   * closed.
+   */
   async #run(login: ServerLogin, proxyId: number): Promise<never> {
     const { signal } = this.#closed
     const open = (limited: AbortSignal) => openShared(this.#address, ownLogin(login, 'meridian proxy'), limited)
@@ -445,6 +461,7 @@ export class FenceWatch {
     const endMs = fence.leases[shard.lease] ?? 0
     const hasExpired = endMs <= fence.nowMs
     let lease = before
+    // Without a held lease, the poll grants a new one only if the shard is open, and the poll was sent after any release.
     if (lease?.state !== 'held') {
       if (hasExpired) return lease?.state === 'expired' ? lease : leaseFor(shard, 'expired')
       if (shard.state !== 'open' || sentAtMs <= (this.#releasedAtMs.get(shard.opening) ?? -Infinity))
@@ -483,6 +500,7 @@ export class FenceWatch {
     }
   }
 
+  /** Throws unless the database is installed for the keyspace and the key type that this proxy serves. */
   #check([name, keyType]: Row): void {
     const wanted = this.#keyspace
     if (name === wanted.name && keyType === wanted.keyType) return

@@ -1,3 +1,9 @@
+// The entry point of the proxy, which `meridian postgres proxy` runs. Each connection passes through `#accept`, `#greet` (startup
+// packet, TLS and password) and `#open` (login to a database), and then belongs to a `Session` (`session/session.ts`).
+//
+// A tenant's owner is the one database that may write it, and a key is an encoded tenant. Siblings are other proxy processes on
+// the same port. They share one limit of connections, in which each session or pending login takes a place.
+
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
@@ -223,6 +229,10 @@ export class PostgresProxy implements AsyncDisposable {
     return withTimeLimit(systemClock, loginMs, greet, this.#stopping.signal)
   }
 
+  /**
+   * Logs an authenticated client in to the database of its tenant, or to the default one if it names none, and starts its
+   * session.
+   */
   async #open(client: Peer, startup: Startup, keysFor: KeysFor, log: Logger): Promise<void> {
     const { holdMs } = this.#limits
     const { wayTo = () => Promise.resolve({}), placesAtSiblings, observer, meter } = this.#options
@@ -238,20 +248,22 @@ export class PostgresProxy implements AsyncDisposable {
     const { takenPlaces } = this
     this.#refuseIfFull(takenPlaces)
     const key = tenant === undefined ? undefined : destinations.keyOf(tenant)
-    // `watched` makes the database send a notice when a transaction writes a global table, which every region copies.
+    // `watched` makes the database send a notice when a transaction writes a global table, which every region copies. `relayed`
+    // tells it that a proxy passes its requests on, as needed to commit a transaction that writes both a tenant and global rows.
     const parameters = new Map(startup.parameters)
       .set('database', asBytes(database))
       .set(GLOBAL_WRITES.watched, 'on')
       .set(MIXED.relayed, 'on')
     if (tenant !== undefined) for (const setting of destinations.keyNames.all) parameters.set(setting, asBytes(tenant))
     const login = { parameters, keysFor, wayTo, proxyLogin: this.#proxyLogin }
-    // Pools give up and connect again. Their earlier logins must not keep the places, nor reach the database.
+    // A pool may time out and connect again. Its abandoned login must then free its place, and must not reach the database.
     using wanted = new LinkedAbort(this.#stopping.signal)
     const leave = (): void => wanted.abort(new Error('the client has left'))
     client.socket.once('close', leave)
     this.#opening++
     const open = async () => {
-      // A login takes its place before it asks. So of two simultaneous logins in two processes, at least one counts the other.
+      // A login counts itself before it asks the siblings. So of two simultaneous logins in two processes, at least one sees the
+      // other.
       if (placesAtSiblings !== undefined) this.#refuseIfFull(takenPlaces + (await placesAtSiblings()))
       wanted.signal.throwIfAborted()
       const startMs = systemClock.nowMs()

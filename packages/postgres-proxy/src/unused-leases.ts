@@ -29,6 +29,9 @@ export class UnusedLeases {
   }
 
   /**
+   * Gives up the unused leases on moving shards, and takes back those whose move is over. `Destinations.releaseUnused` calls this
+   * periodically, and after a change of the map. A key is an encoded tenant.
+   *
    * @param moving the first keys of the ranges that are being transferred
    * @param sourceOf returns the monitoring connection to the present owner of such a range
    */

@@ -20,12 +20,16 @@ export interface UserType {
 export type TypeList = ReadonlyMap<number, UserType>
 
 const OF_USERS = `pg_catalog.pg_type t where t.oid >= ${FIRST_USER_OID} and not pg_catalog.pg_is_other_temp_schema(typnamespace)`
+/** Formats one type as `OID name kind inner`, the fields of `UserType`. `entryOf` parses that. */
 const ENTRY = `pg_catalog.concat_ws(' ', t.oid, pg_catalog.md5(typnamespace::pg_catalog.regnamespace || '.' || typname),
   case when typtype = 'b' and typinput = 'pg_catalog.array_in'::pg_catalog.regproc then 'a' else typtype::text end,
   case typtype when 'd' then typbasetype
     when 'r' then (select rngsubtype from pg_catalog.pg_range where rngtypid = t.oid)
     when 'm' then (select rngtypid from pg_catalog.pg_range where rngmultitypid = t.oid) else typelem end)`
-/** Lists the user-defined types. It returns no row if their checksum still equals $1. */
+/**
+ * Lists the user-defined types in one row. It returns no row if their checksum, made of the sums of their OIDs and of their
+ * `xmin`, still equals $1.
+ */
 const READ = `select 'types', checksum, (select pg_catalog.string_agg(${ENTRY}, ',') from ${OF_USERS})
   from (select pg_catalog.concat(pg_catalog.sum(t.oid::pg_catalog.int8), ' ', pg_catalog.sum(t.xmin::text::pg_catalog.int8)) from ${OF_USERS}) now (checksum)
   where checksum <> $1`
@@ -43,7 +47,10 @@ export class TypeLists {
     return this.#known.get(address)?.list
   }
 
-  /** False if another database has shown new types since this one was asked. A migration makes them in all. */
+  /**
+   * False if another database has shown changed types since this one was last asked. A migration changes the types of all
+   * databases, so this list is then probably outdated.
+   */
   isCurrent(address: string): boolean {
     return this.#current.has(address)
   }

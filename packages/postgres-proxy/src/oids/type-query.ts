@@ -1,5 +1,5 @@
 // Recognizes queries about types, such as a driver's `SELECT ... FROM pg_type WHERE oid = $1`. After a session has moved to
-// another database, where user-defined types have other OIDs, the proxy must translate the OIDs in such a query, or refuse
+// another database, where user-defined types have other OIDs, `translation.ts` must translate the OIDs in such a query, or refuse
 // it.
 
 import { refusal } from '@meridian/postgres/routing'
@@ -14,8 +14,8 @@ import type { SqlError } from '../wire/sql-error.ts'
 export const MAY_BE_ABOUT_TYPES: RegExp = /pg_(?:type|enum|range|attribute)|regtype|format_type/i
 const ABOUT_TYPES = /(?:^|\.)(?:pg_(?:type|enum|range|attribute|typeof)|(?:to_)?regtype|format_type)$/
 /**
- * The longest query about types that is parsed. Those of drivers have a third of this size. The parser needs a stack as deep
- * as a statement.
+ * The longest query about types that is parsed. The queries of drivers have a third of this size. The limit protects the stack,
+ * which the parser needs in proportion to the nesting of a statement.
  */
 export const SQL_BYTES_MAX: number = 16 * 1024
 
@@ -26,7 +26,11 @@ export const isAboutTypes = (sql: string): boolean =>
   MAY_BE_ABOUT_TYPES.test(sql) &&
   sqlTokens(sql, false).some(({ kind, text }) => kind === 'name' && ABOUT_TYPES.test(text))
 
-/** Returns undefined unless the statement {@link isAboutTypes}. @param scan the scan of the text, if that is long */
+/**
+ * Parses a query about types. Returns an error if its OIDs cannot be translated, and undefined for any other statement.
+ *
+ * @param scan what a worker thread has found in the text, if the text is long
+ */
 export function typeQueryOf(sql: string | undefined, scan?: Scan): TypeQuery | SqlError | undefined {
   if (sql === undefined || !(scan?.isAboutTypes ?? isAboutTypes(sql))) return undefined
   if (sql.length > SQL_BYTES_MAX)

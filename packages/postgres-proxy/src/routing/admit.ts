@@ -29,7 +29,7 @@ import { currentPortal } from './portal-check.ts'
 import type { RoutedSession } from './routed-session.ts'
 import type { RouterView, Subject } from './router-view.ts'
 
-/** What the session's own database sees of a statement that runs on the connection for advisory locks. */
+/** Stands in for a statement that only takes advisory locks and does not run in this database. See the end of `admit`. */
 const HARMLESS: Statement = { ...UNKNOWN, sql: 'select 1', shape: shapeOf('select 1', () => false) }
 
 /** The admission of a statement, and what the session has to know when it sends that statement. */
@@ -45,9 +45,19 @@ export interface Admitted {
   readonly guardedQuery?: Buffer | undefined
 }
 
+/** The result for a statement that runs without an analysis. */
 const UNCHECKED: Admitted = { admission: RUN }
 
-/** Decides what becomes of a statement. @param waiting returns what is known of the statement from earlier calls */
+/**
+ * Decides what becomes of a statement:
+ *
+ * 1. If the database owns all tenants, most statements run at once.
+ * 2. Otherwise the statement is analyzed. It may have to wait for the catalog, a worker thread, or the rest of its Bind.
+ * 3. `describe` gathers the facts, and `route` decides.
+ * 4. `carryOut` turns that route into an admission.
+ *
+ * @param waiting returns what is known of the statement from earlier calls
+ */
 export function admit(router: RouterView, statement: Statement, waiting: () => PendingStatement): Admitted {
   const { session } = router
   const { destinations, server, upstream, client, longTexts } = session
@@ -69,7 +79,7 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const subject = { statement, analyzed, view, checksRows }
   let facts = describe(router, pending, subject)
   let outcome = route(analyzed.analysis, facts)
-  // This is the only question whose answer needs no query.
+  // `route` asks in which database to look next for a missing row. Unlike its other questions, this one needs no query.
   if (outcome.kind === 'ask' && outcome.reason === 'next-owner') {
     facts = { ...facts, answers: { ...facts.answers, nextOwner: pending.searchNextOwner(outcome.part) } }
     outcome = route(analyzed.analysis, facts)
@@ -115,7 +125,8 @@ function prepareForOtherTenants(
   { reason }: Route,
 ): Buffer | undefined {
   if (reason === 'named-tenant' && analysis.bySettings === undefined) return undefined
-  // The statement may use any tenant, so none of the proxy's read leases counts as unused and is given up before a move.
+  // The statement may use any tenant. So the proxy must keep all its read leases, its rights to read each part of the database,
+  // and not give any up as unused before a move.
   if (facts.statement.lock === undefined) session.destinations.unused.usedAll()
   if (view === undefined || reason === 'catalog' || reason === 'ends-transaction') return undefined
   // The statement's Parse may have taken the snapshot.
@@ -126,6 +137,7 @@ function prepareForOtherTenants(
     : undefined
 }
 
+/** Turns a route into the admission that the session acts on. */
 function carryOut(
   router: RouterView,
   pending: PendingStatement,
@@ -158,6 +170,7 @@ function carryOut(
   }
 }
 
+/** Makes the statement wait for the catalog, and refuses it once it has waited for `holdMs`. */
 function awaitCatalog(session: RoutedSession, sinceMs: number): Admission {
   // The check starts to load the catalog.
   isCatalogFresh(session)

@@ -1,6 +1,7 @@
-// Sessions without a tenant read one nearby database, the reading database, which has replicated copies of other regions'
-// tenants. After a transaction in another database, the client must not find an older state there. So the last response of that
-// transaction waits until the copy has caught up, or until readers no longer trust so old a copy.
+// Delays the end of a transaction until the region's replicated copy has caught up with it. Sessions without a tenant read one
+// nearby database, the reading database, which has copies of other regions' tenants. After a transaction in another database, the
+// client must not find an older state there. So the last response of that transaction waits until the copy has caught up, or
+// until readers no longer trust so old a copy. `remote-write.ts` uses this after writes, and `owner-read.ts` after reads.
 //
 // A heartbeat is a row that each owner writes periodically, and whose arrival shows how recent the copy is. A receipt is a
 // quicker proof for one commit: an LSN of the owner, which the copy reports once it has applied everything before it.
@@ -44,6 +45,8 @@ export async function awaitCopy(
   const atMs = systemClock.nowMs()
   // After this time, a copy without the commit is too old for ordinary readers anyway.
   const endMs = atMs + COPY_LEASE.ageMs / SAFE_SHARE
+  // Each turn looks at the last poll of the reading database (`view`). If that settles nothing, it fetches the receipt, once, or
+  // waits for another poll.
   let receipt: Row | undefined
   for (;;) {
     const { copy } = destinations.watch(destinations.reading.address ?? session.server.address, upstream.options.login)

@@ -1,5 +1,5 @@
-// Looks ahead in a client's unread messages, so that the proxy can decide for a whole batch at its first message. A batch is
-// what a client sends up to a Sync, or one Query.
+// Looks ahead in a client's unread messages, so that the proxy can decide for a whole batch at its first message, for example
+// whether the batch may be pipelined (`pipeline.ts`). A batch is what a client sends up to a Sync, or one Query.
 
 import type { StatementWatch } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'

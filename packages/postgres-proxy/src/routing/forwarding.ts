@@ -1,6 +1,6 @@
-// After a tenant is restricted to eu-west, the database of us-east lacks its rows, and cannot answer
-// `SELECT count(*) FROM accounts`. If another owner keeps a copy of every tenant (a complete copy), the transaction is
-// forwarded there. This file chooses that database, and waits for it.
+// Chooses the database to which a statement is forwarded, and waits for it, on behalf of `go.ts`. After a tenant is restricted to
+// eu-west, the database of us-east lacks its rows, and cannot answer `SELECT count(*) FROM accounts`. If another database that
+// owns tenants keeps a copy of every tenant (a complete copy), the transaction is forwarded: it runs there instead.
 //
 // The statement waits in the proxy until that copy has every commit from before it arrived, and only then leaves. So even a
 // REPEATABLE READ snapshot has those commits, and an outage of the other region fails the statement, but not its session.

@@ -1,6 +1,7 @@
 // Handles the answer `go` of `route` (`postgres/src/routing/route.ts`), which says that a statement must run somewhere else.
-// The result is a wait until that place is ready, or an admission with the key (an encoded tenant) of a tenant that the target
-// database owns. The session then moves, and replays its transaction there if that has begun.
+// `admit.ts` calls it, and gets an admission, the verdict that the session acts on. That is normally either a wait until the
+// target database is ready, or a key (an encoded tenant) that the target owns. A session always connects to the owner of its key,
+// so the key is how a database is named. The session then moves, and replays its transaction there if that has begun.
 //
 // The home is the database that owns the global tables, and a complete copy is another owner's replica of all tenants. A copy
 // is `late` while it may lack recent commits, and `absent` if its database lacks some tenants altogether.
@@ -51,8 +52,8 @@ export function go(
       if (delay !== undefined) return delay
       if (facts.database.state !== 'absent') return routeTo(destinations.routedKey(key))
       // This database lacks some tenants. If the target is also the complete copy, a snapshot that is taken there may have to
-      // serve a later read of all tenants, so the copy must catch up first. Either way the transaction counts as `isForwarded`,
-      // which marks every trip from such a database to an owner or a copy, and not only what the manual calls forwarding.
+      // serve a later read of all tenants, so the copy must catch up first. `noteForwarded` records every departure from a
+      // database that lacks tenants, whatever the target.
       const keepsSnapshot = facts.session.keepsSnapshot && facts.transaction.isOpen
       const copy = keepsSnapshot ? completeCopyFor(session, pending.sinceMs) : undefined
       if (isCatchingUp(session, copy, key)) return awaitCommits(session, copy.address, pending.sinceMs)

@@ -1,5 +1,6 @@
-// Keeps COPY FROM from storing rows in a region that must not have them. "Copy" here is the SQL command, not a replica. The
-// fence is the trigger in each database that refuses writes to tenants that the database does not own.
+// Keeps COPY FROM from storing rows in a region that must not have them, by adding a WHERE clause. `admit.ts` has the result sent
+// in place of the client's Query. "Copy" here is the SQL command, not a replica. The fence is the trigger in each database that
+// refuses writes to tenants that the database does not own.
 
 import { quoteName } from '@meridian/postgres'
 import { asBytes, CLIENT, message } from '../wire/messages.ts'

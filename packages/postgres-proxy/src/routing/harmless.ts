@@ -1,5 +1,6 @@
-// Recognizes the statements that the fence cannot refuse. The fence is a database's check that refuses writes to tenants that
-// it does not own, after which the proxy has to replay the transaction in another database.
+// Recognizes the statements that the fence cannot refuse. The fence is a database's check that refuses writes to tenants that it
+// does not own, after which the proxy has to replay the transaction in another database. A transaction of such harmless
+// statements needs no replay, so `pipeline.ts`, for example, may send it behind another.
 //
 // In an analysis, `isOpaque` means that a statement may do more than its text shows, and `reach: 'open'` that it may reach any
 // tenant. `unproven`, `regional` and `homeOnly` are set if it is not known to be safe on a replica, is tied to its database (as

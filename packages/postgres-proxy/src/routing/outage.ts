@@ -32,7 +32,11 @@ export function isOverdue(session: RoutedSession, view: CopyView, sinceMs: numbe
   return waitedMs > holdMs || others.some(({ address }) => isDown(session, address, view.state !== 'absent'))
 }
 
-/** Keeps a statement from going to an owner that is down, unless that owns its session's tenant. Otherwise returns undefined. */
+/**
+ * Keeps a statement from going to the owner of `key` (an encoded tenant) while that database is down: the statement waits
+ * briefly, and is then refused. Returns undefined if it may go, as it always may for the tenant that its session has named.
+ * `go.ts` calls this before it sends a statement to an owner.
+ */
 export function awaitOwner(session: RoutedSession, key: Key | undefined, sinceMs: number): Admission | undefined {
   const { destinations, server, tenancy, upstream } = session
   const owner = destinations.find(key)

@@ -17,6 +17,7 @@ import { onlyReads } from './harmless.ts'
 import { isDown } from './outage.ts'
 import type { RoutedSession } from './routed-session.ts'
 
+/** One for each session. `go.ts` calls `leaveLateCopy` for the first rule, and the router calls `waitFor` for the second. */
 export class OwnerRead {
   /** The transaction has left a late copy to read at an owner. */
   #hasLeftCopy = false
@@ -55,8 +56,9 @@ export class OwnerRead {
   }
 
   /**
-   * Returns what the last responses of an ended transaction wait for. The read asks for no LSN, which would be a write. If the
-   * copy stays late, the session may still allow older rows, and then read a copy that lacks what it has seen.
+   * Returns the wait that must precede the last responses of an ended transaction, if any. Unlike the wait after a write, it does
+   * not ask the owner for an LSN, because that request is itself a write. If the copy stays late, the session may still allow
+   * older rows, and then read a copy that lacks what it has seen.
    */
   waitFor(session: RoutedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
     return this.mayWait(session) ? async () => void (await awaitCopy(session, allowsOld)) : undefined

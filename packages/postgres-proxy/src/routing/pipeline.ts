@@ -1,6 +1,7 @@
-// Decides whether a transaction may be sent while earlier ones are not answered yet. If a database refuses a write to a tenant
-// that it does not own, the proxy normally replays the transaction: it rolls back, and runs it again at the owner. That is
-// impossible for pipelined transactions. So all of them must be known to need no replay, or the later one waits.
+// Decides whether a transaction may be sent while earlier ones are not answered yet. `session/requests.ts` asks that through the
+// session's router. If a database refuses a write to a tenant that it does not own, the proxy normally replays the transaction:
+// it rolls back, and runs it again at the owner. That is impossible for pipelined transactions. So all of them must be known to
+// need no replay, or the later one waits. A batch is what a client sends up to a Sync, or one Query.
 
 import { namedBy } from '@meridian/postgres/statements'
 import { CLIENT } from '../wire/messages.ts'

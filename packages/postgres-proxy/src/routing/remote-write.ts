@@ -11,11 +11,12 @@ import { isCatalogFresh } from './facts/catalog.ts'
 import type { RoutedSession } from './routed-session.ts'
 
 /**
- * Tracks whether a transaction has written tenant rows in another database than the reading one, so that its commit has to
- * wait.
+ * Tracks whether a transaction has written tenant rows in another database than the reading one, so that its commit has to wait.
+ * Each session's router (`session-router.ts`) has one, reports statements and responses to it, and calls `waitFor` when a
+ * transaction has ended.
  */
 export class RemoteWrite {
-  /** The time of the session's last commit that the reading database may lack. */
+  /** The time of the session's last commit that the reading database may lack. The session reads no copy there that is older. */
   floorMs = -Infinity
   /** When the session last committed a write in each database. */
   readonly #committedAtMs = new Map<string, number>()

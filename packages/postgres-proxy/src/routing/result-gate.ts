@@ -12,7 +12,10 @@ export type Confirmation = () => Promise<boolean>
 /** DataRow, CopyData and CommandComplete, which a statement sends only after it has taken its snapshot. */
 const RESULTS: ReadonlySet<number> = new Set(Buffer.from('DdC'))
 
-/** Holds back the results of a session's statements until they are confirmed, and otherwise fails their transaction. */
+/**
+ * Holds back the results of a transaction's statements until they are confirmed, and otherwise fails the transaction. The
+ * session's router calls `expect` when it sends a probed statement, and `mayPass` for each message of the database.
+ */
 export class ResultGate {
   readonly #due: Confirmation[] = []
   #isConfirming = false
@@ -30,10 +33,10 @@ export class ResultGate {
     this.#isConfirming = true
     void Promise.all(this.#due.splice(0).map((confirm) => confirm())).then((outcomes) => {
       if (outcomes.includes(false)) {
-        // The permit is the transaction's right to use its database (`session/permit.ts`), and losing it aborts the
-        // transaction. But during a move, even a lost permit may let responses pass. So it is first told that the rows under
-        // the statement are no longer valid (an era that is over), which blocks them. `reads(undefined)` clears the earlier
-        // era.
+        // Abort the transaction by revoking its permit, its right to use its database (`session/permit.ts`). `lose` alone is not
+        // enough, because during a move even a lost permit may let responses pass. A permit does block them if the copied rows
+        // that the statement reads are no longer valid, which an era with `isOver` stands for. So the real era is cleared first,
+        // and replaced by one that is over.
         transaction.permit?.reads(undefined)
         transaction.permit?.reads({ untilMs: -Infinity, isOver: true })
         transaction.permit?.lose('the rows that lead to the tenants of a statement may have changed while it ran')

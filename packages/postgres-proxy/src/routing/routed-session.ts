@@ -17,7 +17,7 @@ import type { Era } from './facts/copy-watch.ts'
 interface RoutedLocks {
   /** Set if the client's current statement only takes or releases advisory locks. */
   readonly statement: LockStatement | undefined
-  /** Whether the second connection holds locks now, and whether it does or has done so in this transaction. */
+  /** `isHolding`: the second connection holds locks now. `isInUse`: it does, or has done so in this transaction. */
   readonly isHolding: boolean
   readonly isInUse: boolean
   /** The session's reads must miss no commit from before this time, at which it got its last lock. */
@@ -33,6 +33,7 @@ interface RoutedLocks {
 
 /** The read-only view of a client session that its router needs, and the few things that the router asks the session to do. */
 export interface RoutedSession {
+  /** What all sessions share: the owner of each tenant, the polls of each database, and the catalog. */
   readonly destinations: Destinations
   /** The connection to the session's present database. */
   readonly server: ServerConnection
@@ -54,7 +55,10 @@ export interface RoutedSession {
   readonly hasFailed: boolean
   /** The state of the wire protocol. `status` is that of the last ReadyForQuery. */
   readonly exchange: Readonly<{ status: number; isAnswered: boolean; isIdle: boolean; isRunningBatch: boolean }>
-  /** The transaction's tenant, whether it is routed apart from its session, and whether the proxy has led it away unasked. */
+  /**
+   * `current` is the transaction's tenant. `isDiverted`: the transaction is routed by a key of its own, and not by that of its
+   * session. `isVisiting`: the proxy has led it to another database than its tenant or its session would have.
+   */
   readonly tenancy: Readonly<{ current: Key | undefined; isDiverted: boolean; isVisiting: boolean }> & {
     /** The session's own tenant. */
     readonly key: Key | undefined
@@ -67,7 +71,10 @@ export interface RoutedSession {
     isOwnedElsewhere(key: Key): boolean
     options: Readonly<{ login: ServerLogin; holdMs: number }>
   }>
-  /** How often a refused write has sent the transaction to another database, and whether the transaction has changed rows. */
+  /**
+   * The recording of the transaction for a replay. `reroutes`: how often a refused write has sent it to another database.
+   * `hasWritten`: it has changed rows. `isKept`: the recording is complete, so a replay is possible.
+   */
   readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean; isKept: boolean }> & {
     /** A statement may have changed tenant rows, and its command tag does not tell. */
     mayHideWrite: boolean

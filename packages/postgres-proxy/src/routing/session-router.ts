@@ -1,6 +1,8 @@
-// Keeps a session from getting wrong results from a replicated copy, such as `DELETE 0` for a row that has not arrived yet. The
-// session asks its router before each statement, and reports what it sends and receives. The router keeps the records from
-// which the route of the next statement follows.
+// The router of one client session, which decides in which database each statement runs. It keeps the session from getting wrong
+// results from a replicated copy, such as `DELETE 0` for a row that has not arrived yet. The code in `session/` calls, in this
+// order: `admit` before each statement, `sent` when the statement leaves, `mayPass` and `noteResponse` for each response,
+// `commitWait` at the end of the transaction, and `finish`. From these calls the router keeps the records by which `admit.ts`
+// routes the next statement.
 //
 // The reading database is where this proxy's sessions without a tenant run. The fence is a database's check that refuses writes
 // to tenants that it does not own. A look-up is a query for the tenant of a row that a statement names by its key.
@@ -45,8 +47,9 @@ export class SessionRouter implements RouterView {
   #transaction = new TransactionRecord()
   #results = new ResultGate()
   #counter = new StatementCounter()
-  /** For each write that is not answered: its only look-up, if that alone names its tenant. */
+  /** One entry for each unanswered write: its look-up, if a single look-up is all that names its tenant. See `refused`. */
   #writing: (string | undefined)[] = []
+  /** The facts that were fetched for the current statement, and its last verdict. Both are dropped when it is sent. */
   #pending: PendingStatement | undefined
   #admitted: Admitted | undefined
   readonly #waiting = (): PendingStatement => (this.#pending ??= new PendingStatement(this))
@@ -128,6 +131,7 @@ export class SessionRouter implements RouterView {
   sent(statement: Statement, isRefused: boolean, isRepetition: boolean): void {
     const [{ session, settings }, admitted, pending] = [this, this.#admitted, this.#pending]
     this.#admitted = this.#pending = undefined
+    // Any analysis counts for the statistics. The records for routing use it only if the statement's rows were checked.
     const counted = admitted?.analyzed?.analysis
     const analysis = admitted?.checksRows === true ? counted : undefined
     this.#transaction.noteEnded(session, analysis, pending?.named)
@@ -166,7 +170,10 @@ export class SessionRouter implements RouterView {
     transaction.permit?.reads(undefined)
   }
 
-  /** Notes that the fence has refused a row of this tenant. That answers the look-up of its statement. */
+  /**
+   * Notes that the fence has refused a row of this tenant. If only one write was under way, the error has revealed the result of
+   * its look-up, so the transaction need not run that look-up at the owner.
+   */
   refused(tenant: string): void {
     const [lookUp, ...others] = this.#writing
     if (lookUp !== undefined && others.length === 0) this.#transaction.remember(lookUp, tenant)

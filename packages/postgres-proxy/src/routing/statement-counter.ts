@@ -1,6 +1,7 @@
 // Collects statistics for the dry run of a move, which tells an operator which of the application's statements the move would
-// affect. Nothing here changes a route. `TransactionNeeds` says what a statement needs, given the earlier ones of its
-// transaction block, and `catalog.seen` sums that up for all sessions of the proxy.
+// affect. `session-router.ts` reports statements here as it sends them. Nothing here changes a route. A need is a condition on
+// where tenants live, such as that one database owns them all. `TransactionNeeds` derives the needs of a statement, given the
+// earlier ones of its transaction block, and `catalog.seen` sums them up for all sessions of the proxy.
 
 import { systemClock } from '@meridian/loop'
 import { TransactionNeeds } from '@meridian/postgres/forecast'

@@ -1,5 +1,6 @@
-// Parsing megabytes of SQL on the proxy's main thread would stall every session. The sessions share this pool instead, and
-// each waits only for the scan of its own statement, which finds what the proxy needs to route it.
+// A pool of worker threads (`worker.ts`) that scan long SQL texts: they find what the proxy needs to route a statement. Parsing
+// megabytes of SQL on the main thread would stall every session. The sessions share this pool instead, through
+// `routing/facts/catalog.ts`, and each waits only for the scan of its own statement.
 
 import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
@@ -47,9 +48,10 @@ export class ScanPool {
   }
 
   /**
-   * Scans a text. If parsing it exceeds a limit, the text is judged by its words.
+   * Scans a text once a worker is free. If parsing exceeds a limit of time or memory, the text is only searched for keywords. A
+   * text that is large even after folding is first searched in that way, and then queues to be parsed alone.
    *
-   * @throws Error if that exceeds a limit too, or if `signal` is aborted
+   * @throws Error if the search exceeds a limit too, or if `signal` is aborted
    */
   async scan(sql: string, context: ScanContext, signal: AbortSignal): Promise<Scan> {
     const started = Promise.withResolvers<void>()

@@ -1,6 +1,6 @@
-// Finds what a SQL text does to settings, before it is sent. The proxy needs that for two reasons. A setting such as
-// `meridian.key` names the tenant (the "key"), and so chooses the database. And `pg_settings` does not list custom settings,
-// so the proxy must collect their names to carry them along when a session moves.
+// Finds what a SQL text does to settings, before it is sent. `statement-watch.ts` asks that for each Query and Parse, for two
+// reasons. A setting such as `meridian.key` names the tenant (the "key"), and so chooses the database. And `pg_settings` does not
+// list custom settings, so the proxy must collect their names to carry them along when a session moves.
 
 import { sqlTokens } from '@meridian/postgres/statements'
 import type { SqlToken } from '@meridian/postgres/statements'
@@ -9,8 +9,11 @@ import { assignmentsOf, assignmentsOfComment, formOf, isTrue } from './key-forms
 import type { Assignment } from './key-forms.ts'
 
 /**
- * How a statement sets the tenant. `assignments`: those that set it, or whose name is a parameter. `refused`: in a way that
- * the proxy cannot follow before the same text uses rows.
+ * How a statement or a text sets the tenant:
+ *
+ * - `assignments`: by these assignments. One whose name is a parameter is included, because only its Bind shows the name.
+ * - `reset`: by RESET or DISCARD ALL.
+ * - `refused`: in a way that the proxy cannot follow before the same text uses rows.
  */
 export type KeyEffect =
   | { readonly kind: 'assignments'; readonly assignments: readonly Assignment[] }
@@ -58,8 +61,12 @@ const is = (token: SqlToken | undefined, text: string): boolean =>
   token?.text === text && (token.kind === 'name' || token.kind === 'sign')
 
 /**
- * What the text of a Query or a Parse does to the settings of a session; undefined if nothing.
+ * Returns what the text of a Query or a Parse does to the settings of a session, or undefined if nothing.
  *
+ * The loop at the end reads the tokens once. For each statement, it keeps the first tokens in `head`, and lets `SettingCalls`
+ * watch all of them. At each semicolon, `endStatement` classifies the statement, and merges its effect into that of the text.
+ *
+ * @param names the settings that name the tenant
  * @param hasBackslashes whether `standard_conforming_strings` is off
  */
 export function sqlEffects(

@@ -3,7 +3,8 @@ import type { KeyNames } from '../login/key-names.ts'
 import { parseBind } from '../wire/bind.ts'
 
 // Parses the forms in which an application names its tenant to the proxy: `SET meridian.key = 42`,
-// `SELECT set_config('meridian.key', $1, true)`, and a SQL comment that contains `meridian.key='42'`.
+// `SELECT set_config('meridian.key', $1, true)`, and a SQL comment that contains `meridian.key='42'`. `effects.ts` finds the
+// assignments in a text with these functions, and `statement-watch.ts` fills in their parameters from a Bind.
 
 /**
  * A literal or a parameter. `bytes` is the literal's undecoded text, with one character for each byte, or undefined for NULL
@@ -32,8 +33,8 @@ const CALL = String.raw`(?:pg_catalog\.)?set_config \( (${VALUE}) , (${VALUE}) ,
 const ONLY_CALLS = new RegExp(`^select ${CALL}(?: , ${CALL})*$`)
 
 /**
- * Joins tokens into one line that regular expressions can match. A literal or a parameter is `?` and its index, with `:type`
- * for each cast.
+ * Joins tokens into one line, the form, that regular expressions can match. A literal or a parameter becomes `?` and its index
+ * among the tokens, with `:type` for each cast. For example, `SET meridian.key = '42'` becomes `set meridian.key = ?3`.
  */
 export function formOf(tokens: readonly SqlToken[]): string {
   const words = tokens.map(({ kind, text }, at) => {

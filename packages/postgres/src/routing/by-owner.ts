@@ -26,10 +26,10 @@ const goToOwner = ({ key }: Situation, reason: RouteName): Route => ({ kind: 'go
 const lookUpKeys = ({ analysis }: Situation): Route => ({ kind: 'ask', reason: 'keys', part: analysis })
 
 /**
- * Applies the first rule that fits:
+ * Returns the route by the first rule that fits. In outline:
  *
  * 1. A statement that needs the home, or the session's own database, goes there.
- * 2. A statement runs here if it uses no tenant rows, if this database owns them, or if the fence can judge each inserted row.
+ * 2. A statement runs here if it needs no tenant rows, if this database owns them, or if the fence can judge each inserted row.
  * 3. A statement that only an owner can serve, such as one that locks rows, goes to that owner or is refused (`atOwner`).
  * 4. A write goes to its owner if it can (`routeWrite`).
  * 5. Anything else uses this database's copy if that is current, and otherwise leaves, waits or is refused (`routeRead`).

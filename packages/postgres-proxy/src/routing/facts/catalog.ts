@@ -1,6 +1,9 @@
 // To know which tenants a statement touches, the proxy needs the schema: tables, views and functions. This file loads that
-// catalog from the reading database, where this proxy's sessions without a tenant run, and analyzes statements with it. It
-// loads the catalog again when the database's fingerprint changes, a value that the proxy polls and that depends on the schema.
+// catalog from the reading database, where this proxy's sessions without a tenant run, and analyzes statements with it. It loads
+// the catalog again when the database's fingerprint changes, a value that the proxy polls and that depends on the schema.
+//
+// `routing/admit.ts` analyzes statements to route them. `routing/statement-counter.ts` also analyzes a sample of those that need
+// no routing, for statistics. A text that is too costly for the main thread is scanned (read and analyzed) by a worker thread.
 
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import type { SeenStatements } from '@meridian/postgres/forecast'
@@ -54,6 +57,10 @@ export class SharedCatalog {
   failure: string | undefined
   /** The statistics of statements, from which the dry run of a move tells which of them the move would affect. */
   readonly seen: SeenStatements
+  /**
+   * The part of the catalog that sessions use without an analysis, such as the local tables and the functions that may set the
+   * tenant.
+   */
   readonly forSessions = new SessionCatalog()
   readonly scanPool: ScanPool = new ScanPool()
   /** The text of the catalog, from which the workers of the pool build their own analyzers. */

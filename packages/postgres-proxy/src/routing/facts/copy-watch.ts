@@ -1,6 +1,7 @@
-// A database holds the tenants that it owns, and logically replicated copies of others. A query over all tenants would
-// silently miss rows if a copy were incomplete or far behind. So the proxy polls each database for the state of its copy. A
-// recent poll that found the copy complete and recent enough is a copy lease, under which such queries may run.
+// Tracks how complete and how recent one database's copy of other owners' tenants is. A database holds the tenants that it owns,
+// and logically replicated copies of others. A query over all tenants would silently miss rows if a copy were incomplete or far
+// behind. So the proxy polls each database, on the connection of its `FenceWatch`, and routes statements by the resulting
+// `CopyView`. A recent poll that found the copy complete and recent enough is a copy lease, under which such queries may run.
 //
 // Two things prove how recent a copy is. Heartbeats are rows that each owner writes periodically into its replication stream. A
 // receipt is an LSN of an owner, up to which the copy has applied that owner's commits. The reading database is where this
@@ -25,7 +26,13 @@ export const COPY_EVERY_MS = 20
  */
 const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 
-/** What the polls of one database have shown. Its times are by `systemClock`. */
+/**
+ * What the polls of one database have shown. Its times are by `systemClock`.
+ *
+ * - `isOn`, `checksNamed`: the proxy's checks of reads are switched on, and also for sessions that name a tenant.
+ * - `state`: the database is the `owner` of all tenants, or its copy is `complete`, still `coming`, or `absent` for some tenants.
+ * - `isUnread`: no proxy has a copy lease there, and no later lease will lack a commit from before this poll.
+ */
 export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
   /** When the last poll was sent. */
   readonly polledAtMs: number
@@ -141,6 +148,7 @@ export class CopyWatch {
   #expected: readonly ExpectedReceipts[] = []
   #isInstalled = false
   #unchecked = 0
+  /** A commit has begun to wait for this copy since the last poll. The next poll tells the database so. */
   #hasWriter = false
   #needsFingerprint = false
   #purges: number | undefined

@@ -1,5 +1,6 @@
 // Describes a real session, its transaction and its database as the `Facts` from which `route` decides where a statement runs.
-// `postgres/src/routing/facts.ts` explains each field. This runs for each statement, so whatever is costly is a function.
+// `routing/admit.ts` calls `describe` for each statement that it routes, so whatever is costly is a function, which `route` calls
+// only if necessary. `postgres/src/routing/facts.ts` explains each field.
 //
 // The home is the database that owns the global tables, and the reading database is where this proxy's sessions without a
 // tenant run. A copy is a database's replica of other owners' tenants, and `view` is what polls have shown of it. A replay
@@ -137,10 +138,17 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
 }
 
 /**
- * Whether the copy is recent enough for this session. Commits elsewhere wait only for the reading database. So any other copy
- * must be newer than the transaction, unless the session has a tenant and allows old rows. A transaction that has left a
- * database without all tenants (`isForwarded`) may read even its own region's tenants from this copy. Under READ COMMITTED, the
- * copy must then be newer than each statement.
+ * Whether the copy is recent enough for this session. Besides respecting `meridian.max_age`, the copy must have all commits from
+ * before `floorMs`, which depends on the database:
+ *
+ * - In the reading database, commits elsewhere normally wait for the copy. The floor is the session's last commit whose wait
+ *   ended without proof, or the time at which this became the reading database.
+ * - Elsewhere, a session that has a tenant and allows old rows needs only its own commits in other databases.
+ * - Otherwise the copy must be newer than the transaction. A transaction that has left a database without all tenants
+ *   (`isForwarded`) may read even its own region's tenants from this copy. Under READ COMMITTED, the copy must then be newer than
+ *   each statement.
+ *
+ * In all cases the copy must also be newer than the session's last advisory lock.
  */
 function isCopyCurrent(router: RouterView, view: CopyView, nowMs: number, sinceMs: number): boolean {
   const { destinations, server, tenancy, locks } = router.session

@@ -1,7 +1,8 @@
-// If one tenant is restricted to eu-west and another to us-east, no database has all rows. A statement such as
-// `SELECT * FROM events WHERE slug = $1` can still be answered: its transaction visits one owner after the other, until a
-// look-up (a query for the tenant of the row with that key) finds the row. The statement finds no row only if the databases
-// that lacked it own all tenants between them.
+// Searches the owners of tenants, one after the other, for a row that a statement names by its key. If one tenant is restricted
+// to eu-west and another to us-east, no database has all rows. A statement such as `SELECT * FROM events WHERE slug = $1` can
+// still be answered: its transaction moves from owner to owner, until a look-up (a query for the tenant of the row with that key)
+// finds the row. The statement finds no row only if the databases that lacked it own all tenants between them.
+// `pending-statement.ts` calls `next` each time a look-up has failed.
 //
 // The proxy first tries `probes.ts`, which asks all owners at once on its own connections. This search runs with the session's
 // settings, so it also serves what those cannot, such as tables with row-level security.

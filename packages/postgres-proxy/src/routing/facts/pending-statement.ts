@@ -22,6 +22,10 @@ import type { Probed } from './probes.ts'
 import { ask, askValues, lookUp } from './queries.ts'
 import { SETTINGS_SQL } from './settings.ts'
 
+/**
+ * The answers that one waiting statement has got so far. `routing/admit.ts` calls `ask` to fetch one, and `answers` feeds them to
+ * `route`.
+ */
 export class PendingStatement {
   /** When the statement arrived. */
   readonly sinceMs: number = systemClock.nowMs()
@@ -172,6 +176,7 @@ export class PendingStatement {
     return values.apply(analyzed, fingerprint?.text)
   }
 
+  /** Returns the tenants and look-ups that a part of the statement names, given its literals, its parameters and the settings. */
   #name({ statement, analyzed }: Subject, part: StatementAnalysis): Named | undefined {
     const { session, values } = this.#router
     const parameters = part.pins.length === 0 ? [] : parametersOf(session, statement)
@@ -179,8 +184,9 @@ export class PendingStatement {
   }
 
   /**
-   * Returns the results of look-ups. After the transaction has left the database in which the region's sessions read, those of
-   * its earlier statements save a query, unless a row's key can pass to another tenant.
+   * Returns the results of the statement's look-ups. If it has none yet, those of the transaction's earlier statements save a
+   * query. They are used only outside the reading database (where sessions without a tenant run), and not for a key that can pass
+   * to another tenant.
    */
   #foundFor(part: StatementAnalysis): Found {
     const { session, transaction } = this.#router

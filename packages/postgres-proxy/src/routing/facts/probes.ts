@@ -3,8 +3,9 @@
 // rows it can reach. If this database owns them all, the statement runs here, even after a write. If one other does, the
 // statement goes there, and is probed again.
 //
-// Rows can change between the probes and the statement. So a result may need a confirmation: the proxy repeats the probes on
-// another connection, and withholds the result until then (see `routing/result-gate.ts`).
+// `pending-statement.ts` calls `askProbes` when the routing rules ask for probes. Rows can change between the probes and the
+// statement. So a result may need a confirmation: the proxy repeats the probes on another connection, and withholds the result
+// until then (see `routing/result-gate.ts`).
 
 import { LinkedAbort, systemClock } from '@meridian/loop'
 import { COPY_LEASE, holds, union } from '@meridian/postgres'
@@ -80,6 +81,13 @@ export function placeOf({ server, destinations }: RoutedSession, tenants: readon
   }
 }
 
+/**
+ * Runs the probes, and decides whether their result needs a confirmation. `Probing` builds the queries, and this function
+ * supplies the connections: `askHere` uses the client's own session, `askAt` a connection of the proxy with the session's role,
+ * and `askBeside` such a connection to the session's database.
+ *
+ * Only probes that have followed joins need a confirmation, and only if the statement will take a newer snapshot than they did.
+ */
 async function probe(
   router: RouterView,
   analyzed: AnalyzedText,
@@ -140,7 +148,8 @@ async function probe(
   }
   const confirmation = (): Promise<boolean> => confirm().catch(() => false)
   // A confirmation would fail at each retry if the database has no free connection, or if it depends on rows that this
-  // transaction has deleted, which another connection still sees.
+  // transaction has deleted, which another connection still sees. If either is possible, try the confirmation now, and give up on
+  // the probes if it fails.
   const isDoubtful =
     session.recorder.hasWritten || !session.destinations.probes.isConnected(address, session.upstream.options.login)
   const isHopeless = isDoubtful && databases.areHere(tenants) && !(await confirm().catch(unlessLoginFailed))

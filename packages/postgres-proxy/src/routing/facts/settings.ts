@@ -19,8 +19,9 @@ const NAMES_ONE = /isolation|meridian\.(?:max_age|rows|regional)/i
 const COMPUTED_NAME = /set_config"?\s*\((?!\s*'[\w.]+'\s*,)/i
 const BECOMES_SERIALIZABLE = /isolation(?:\s+level|\W{1,9}to)?\W{1,99}serializable/i
 const LEAVES_OWNED = /(?:^|;)\s*(?:reset|discard)\s+all\b|meridian\W{1,3}rows(?!(?:\W{1,9}to)?\W{1,9}owned)/i
-/** The longest texts in which the level, and the names of settings, are searched. */
+/** The longest text that is matched against `LEVEL`, and the longest that is searched for the names of settings. */
 const [LEVEL_CHARS_MAX, SEARCHED_CHARS_MAX] = [256, 16 * 1024]
+/** Matches a text that is only a BEGIN, START TRANSACTION or SET TRANSACTION with an isolation level, and captures the level. */
 const LEVEL =
   /^\s*(?:begin|start|set\s+transaction)\b[\w\s,]*?\bisolation\s+level\s+(serializable|repeatable\s+read|read)\b[\w\s,]*;?\s*$/i
 
@@ -51,11 +52,14 @@ function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], 
   if (sql.length > SEARCHED_CHARS_MAX) return !isAtomic || changesSettings || sql.includes('set_config')
   // An atomic text is a single query or data change. Any other may contain SET, RESET or BEGIN.
   if (!isAtomic) return MAY_CHANGE.test(sql) || COMPUTED_NAME.test(sql) || (hasProcedure && changesSettings)
-  // If the text has no call, a function makes the change.
+  // Without `set_config` in the text, only a called function can change a setting, which the analyzer reports.
   return sql.includes('set_config') ? NAMES_ONE.test(sql) || COMPUTED_NAME.test(sql) : changesSettings
 }
 
-/** The settings that the checks depend on. Only the database knows them, so it is asked whenever they may have changed. */
+/**
+ * A session's values of these settings, which its router keeps. Only the database knows them. So `sent` clears `isKnown` after
+ * any statement that may have changed them, and the routing rules then have the proxy run `SETTINGS_SQL` again.
+ */
 export class ReadSettings {
   isKnown = false
   /** Undefined if the setting is invalid. */
@@ -86,7 +90,8 @@ export class ReadSettings {
     this.isKnown = true
     this.maxAgeMs = maxAgeOf(maxAge)
     this.keepsToOwned = rows === 'owned'
-    // A job for the rows of one region shares its locks and ids with that region only.
+    // `meridian.rows = 'owned'` implies every value of `meridian.regional`: a job for one region's rows shares locks and ids only
+    // there.
     const words = regional.toLowerCase().split(/[\s,]+/)
     this.regional = PER_DATABASE_USES.filter((use) => this.keepsToOwned || words.includes(use))
     this.#isolation = isolation

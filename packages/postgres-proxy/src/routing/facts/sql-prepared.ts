@@ -12,8 +12,12 @@ const NAMES_MAX = 1_000
 const CHARS_MAX = 16 * 1024
 
 /**
- * Remembers the texts in which a session has run SQL's PREPARE. The proxy routes a statement by what it reads, writes or
- * locks, and an EXECUTE does not show that. So an EXECUTE is analyzed together with the text that prepared it.
+ * Remembers the texts in which a session has run SQL's PREPARE. The proxy routes a statement by what it reads, writes or locks,
+ * and an EXECUTE does not show that. So the session's router (`session-router.ts`) calls `expand`, and analyzes an EXECUTE
+ * together with the text that prepared it.
+ *
+ * A text `isAtomic` if it is a single query or data change, and so has none of these commands. `scanned` is what a worker thread
+ * has found in a long text.
  */
 export class SqlPrepared {
   /**
@@ -87,6 +91,7 @@ export class SqlPrepared {
     return `execute "${name.replaceAll('"', '""')}"${parameters.length > 0 ? ` (${parameters.join()})` : ''}`
   }
 
+  /** Stores a text under a name, within the limits. @param mayNeedHome the text may lock or notify, so it must not be lost */
   #add(name: string, sql: string, mayNeedHome: boolean): void {
     const texts = this.#texts.get(name) ?? []
     const remaining = texts.slice(this.#dropping.get(name))

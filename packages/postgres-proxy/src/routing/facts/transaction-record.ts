@@ -1,7 +1,7 @@
-// What the router has learned about one transaction, from which it routes the next statement. The record outlives a replay, in
-// which the proxy rolls the transaction back and runs it again in another database. A look-up is a query for the tenant of a
-// row that a statement names by its key. A copy is a database's replica of other owners' tenants. The home is the database that
-// owns the global tables.
+// What a session's router (`routing/session-router.ts`) has learned about one transaction, from which it routes the next
+// statement. The record outlives a replay, in which the proxy rolls the transaction back and runs it again in another database. A
+// look-up is a query for the tenant of a row that a statement names by its key. A copy is a database's replica of other owners'
+// tenants. The home is the database that owns the global tables.
 
 import { systemClock } from '@meridian/loop'
 import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
@@ -39,8 +39,8 @@ export class TransactionRecord {
   /** The proxy has replayed the transaction at the home for a global write, before its database could ask for that. */
   wasSentHome = false
   /**
-   * The transaction has left a database that lacks some tenants. That is wider than the manual's "forward": it may have gone to
-   * a complete copy, but also to a tenant's owner, or to its session's database.
+   * The transaction has left a database that lacks some tenants, whether for a copy of all tenants, for a tenant's owner, or for
+   * its session's database. The manual calls only the first of these forwarding.
    */
   isForwarded = false
   portals: OpenPortals | undefined
@@ -124,6 +124,7 @@ export class TransactionRecord {
     return (this.portals ??= new OpenPortals())
   }
 
+  /** Stores the tenant that a look-up has found, for the later statements of the transaction. */
   remember(lookUp: string, tenant: string | undefined): void {
     this.#found ??= new Map()
     if (tenant !== undefined && this.#found.size < FOUND_MAX) this.#found.set(lookUp, tenant)

@@ -14,8 +14,9 @@ const ASK_EVERY_MS = { arrived: 10, waiting: 50 }
 const UNSETTLED_MAX = 256
 
 /**
- * Whether the commits that were on disk at an earlier answer are visible at the latest. Without a privilege, the proxy cannot
- * tell a commit that waits from an open transaction. So either the standby has confirmed them all, or all writers have ended.
+ * Whether the commits that were on disk at the `earlier` answer are visible at the `latest`. The proxy lacks the privilege to
+ * tell a commit that waits for the standby from an open transaction. So it accepts either of two proofs: the standby has
+ * confirmed the earlier LSN, or all transactions that were writing then have ended.
  */
 const isSettled = (earlier: CommitProgress, latest: CommitProgress): boolean =>
   !latest.isSynchronous ||
