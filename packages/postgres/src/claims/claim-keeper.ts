@@ -18,13 +18,14 @@ import { repairClaims } from './repair.ts'
 import type { Repaired } from './repair.ts'
 import { readClaimStates, unprotectedLines } from './states.ts'
 
-// A claim is a global row that reserves a unique value for one tenant. A trigger writes it together with the row, but the two
-// can still come to differ. Example: a takeover loses the row with the slug `summit`, while the home (the database that owns
-// the global rows) keeps its claim, and so refuses that slug for ever. So each agent compares the claims of its own tenants
-// with their rows: at its start, after a change of ownership or a migration, and after a write that could not claim.
+// Keeps the claims of a database's tenants equal to their rows. A claim is a row of `meridian.claim` that reserves a unique value
+// for one tenant in all regions. It is a global row: one database, the home, writes it, and all others replicate it. A trigger
+// writes the claim together with the tenant's row, but the two can still come to differ. Example: a failover loses the row with the
+// slug `summit`, while the home keeps its claim, and so refuses that slug for ever.
 //
-// The agent is the process that manages one database, and its peers are the databases of the other regions. To fill an index is
-// to claim the values that it had before it got claims.
+// So each agent (the process that manages one database) runs a `ClaimKeeper`. It repairs the claims of the database's own tenants
+// (`repair.ts`) at its start, after a change of ownership or a migration, and after a write that could not claim. The agent's peers
+// are the databases of the other regions. To fill an index is to claim the values that it had before it got claims.
 
 const POLL_EVERY_MS = 1_000
 /** The pause as a multiple of a poll's duration, because a repair reads whole tables. */
@@ -36,9 +37,9 @@ const PATIENCE_MS = 30_000
 
 /** What one poll reads from the database. `../stored/claims/facts-sql.ts` has the query. */
 interface Facts {
-  /** Changes with the tables, their unique indexes and the settings of claims. */
+  /** A fingerprint that changes with the tables, their unique indexes and the settings of claims. */
   readonly schema: string
-  /** Changes with the ranges of this database, the owner and the stream of the global rows, and the key of the hashes. */
+  /** A fingerprint of the tenants that this database owns, the home and the subscription to it, and the key of the hashes. */
   readonly ownership: string
   /** Null if claims were never switched on or off. */
   readonly wasOn: boolean | null
@@ -46,7 +47,7 @@ interface Facts {
   readonly commitObstacle: string | null
   /** A migration has paused the writes. */
   readonly isPaused: boolean
-  /** Whether the database owns tenants, and all of them are open under a running lease. */
+  /** Whether the database owns tenants, and may write all of them now: none is frozen, and no write lease has ended. */
   readonly isOwner: boolean
   readonly isHome: boolean
   /** The node from which this database replicates the global rows, if any. */
@@ -69,6 +70,7 @@ ${claimFactsSql('array(select name from meridian.claimed_index c where exists (s
 /** A transaction that stays prepared at the home may yet commit claims, also for rows that a takeover has lost. */
 const IN_DOUBT = `select exists (select from pg_prepared_xacts
   where database = current_database() and starts_with(gid, '${GID_PREFIX}') and prepared < now() - interval '2 s')`
+/** Returns the remedy for a setting that keeps a database from committing claims in two phases, or NULL. */
 const OBSTACLE = `select meridian.mixed_obstacle('meridian.claim')`
 const STORE_OBSTACLE = 'update meridian.claim_settings set commit_obstacle = $1'
 
@@ -113,11 +115,12 @@ export class ClaimKeeper {
     return [session, ...peers.values()].some(({ state }) => typeof state === 'object' && isSynchronous(state))
   }
 
+  /** The agent calls `poll` when the digest named in `inputs` changes, and repeats it for as long as it returns `unfinished`. */
   readonly watch: Watch = {
     name: 'the claims',
     inputs: ['claims'],
-    // The poll also runs when this text changes. It shows a restart of a peer (a new boot) and a change of synchronous mode,
-    // because only a restart can make a home begin to refuse claims, or synchronous mode if it has the schema of 0.7.0.
+    // The poll also runs when this text changes, which it does when a peer restarts (has a new boot) or switches synchronous mode.
+    // Either can give the home an obstacle to committing claims. Synchronous mode is one only for a home with the schema of 0.7.0.
     memory: () =>
       [...this.#options.peers.values()]
         .map(
@@ -146,7 +149,11 @@ export class ClaimKeeper {
     }
   }
 
-  /** @returns false while it waits for the end of a pause, for a lease, or for the end of an obstacle to commits */
+  /**
+   * Reads the facts, refreshes the list of claimed indexes if the schema has changed, and repairs the indexes that are due.
+   *
+   * @returns false if it must run again soon, because it waits for a migration, a write lease, or the removal of an obstacle
+   */
   async #poll(db: Database, signal: AbortSignal): Promise<boolean> {
     const [facts] = (await db.query<Facts>({ name: 'meridian claims', text: FACTS })).rows
     if (facts === undefined) return false
@@ -170,6 +177,7 @@ export class ClaimKeeper {
     return facts.commitObstacle === null
   }
 
+  /** This database is the home: it generates the key of the hashes if there is none, and repairs its claims locally. */
   async #workAtHome(db: Database, facts: Facts): Promise<void> {
     if (facts.commitObstacle !== null) await db.query(STORE_OBSTACLE, [null])
     if (!facts.hasKey)
@@ -177,6 +185,7 @@ export class ClaimKeeper {
     if (this.#due.size > 0) await this.#repair(db, db, facts)
   }
 
+  /** Another database is the home: this records any obstacle to committing claims there, and repairs over a connection to it. */
   async #workAway(db: Database, facts: Facts, signal: AbortSignal): Promise<void> {
     const peer = facts.home === null ? undefined : this.#options.peers.get(facts.home)
     if (typeof peer?.state !== 'object' || !facts.hasKey) {
@@ -201,6 +210,7 @@ export class ClaimKeeper {
     }
   }
 
+  /** Marks indexes as due for a repair: all of them if the ownership has changed, and otherwise those with a new version. */
   async #findDue(db: Database, facts: Facts): Promise<void> {
     const isAllDue = facts.ownership !== this.#last?.ownership
     if (isAllDue) for (const { name } of await rows<{ name: string }>(db, WITH_CLAIMS)) this.#due.add(name)

@@ -19,22 +19,32 @@ import { isBefore, markOf, positionOf, steadyFrom } from '../stored/state-querie
 import type { DatabaseState, FilledCopy, Position } from '../stored/state.ts'
 import { atHome } from '../streams/home/home-copy.ts'
 
-// Brings back the claims that a failover of the home has lost, while their rows survive in other databases. The home accepts no
-// new claim meanwhile (`stored/claims/doubts.ts`), so this avoids reading whole tables where it can:
+// Restores the claims that a failover of the home has lost. A claim is a row of `meridian.claim` that reserves a unique value for
+// one tenant in all regions. The home is the one database that writes claims, and the others replicate them. Example: eu-west
+// commits the slug `summit`, and the home fails before its standby has that claim. The new home must not give the slug away again.
 //
-// - A database that has claimed a value from afar still has the request of that commit.
-// - Only a database that may have rows without such a request is asked for the hashes of these rows.
+// A home that may lack claims has a doubt, a row of `meridian.claim_doubt`, and accepts no new claim while that row exists. Its agent
+// (the process that manages the database) runs `LostClaims`, which collects the claims from all databases, and deletes the doubt.
+// Writers wait meanwhile, so it avoids reading whole tables where it can:
 //
-// A claim too many is harmless, unless it displaces another tenant's. The owner of its tenant deletes it in its next repair. If
-// two tenants contend for a claim, either may have freed the value since. The claim then goes to the one that has the row.
+// 1. Another database sends its claims to the home in a request, a row of its `meridian.mixed_request`, and keeps that row for a
+//    while after the commit. The claims of these requests are inserted again.
+// 2. Only where rows may have no such request are the tables read, and their unique values hashed (`#keysToRead`).
+//
+// A surplus claim is harmless, unless it displaces another tenant's: the agent that owns its tenant deletes it later. If two tenants
+// contend for a claim, either may have freed the value since. So their rows are read, and the claim goes to the one that has the row.
+//
+// A key identifies a tenant. A copy describes a database's rows of a range of keys: `leading` if the database owns them, `following`
+// if it replicates them, and `void` if they are given up. A mark is a heartbeat row in replication. A peer is another region's
+// database, and it is silent if it does not answer. Its `state` is then the text of the error.
 
 const RETRY_MS = 100
 const REPORT_AFTER_MS = 5_000
 const PEER_MS_MAX = 30_000
 const POLL_MS_MAX = 3_000
 /**
- * How long the home waits for a silent database that may have lost claims. That is enough for a restart or a takeover. The wait
- * has an end, because a restricted tenant may never be taken over, and no region can add a unique value meanwhile.
+ * How long the home waits for a silent database whose claims may be lost. That is enough for a restart or a takeover. The wait is
+ * limited, because a tenant that may be stored in only one region is never taken over, and nobody can add a unique value meanwhile.
  */
 const SILENCE_MS_MAX = 15_000
 /** A database whose last heartbeat is this much older than the lost commits was down already, and has claimed nothing. */
@@ -44,8 +54,9 @@ const BATCH = 5_000
 const CLOCK_MARGIN_MS = 2_000
 
 /**
- * The claims that the retained requests of a database have written last. A request that frees a value counts only once it has
- * an outcome, because it may yet roll back. Outcomes can arrive in another order than the commits, so the submission decides.
+ * The latest claim of each value in the requests that a database still has. The vote `yes` means that the home had prepared the
+ * request, and the outcome says how it has ended. A request that frees a value counts only once it has an outcome, because it may
+ * yet roll back. Outcomes can arrive in another order than the commits, so requests are ordered by the time of their submission.
  */
 const REQUESTED = `select claim from (
     select distinct on (key ->> 'index_name', key ->> 'hash') change -> 'new' as claim
@@ -65,6 +76,7 @@ const INSERT = `insert into meridian.claim (index_name, hash, tenant)
 const CONTENDERS = `select array_agg(distinct given.tenant::text) filter (where given.tenant is not null)
   from jsonb_populate_recordset(null::meridian.claim, $1) given join meridian.claim c using (index_name, hash)
   where c.tenant is distinct from given.tenant`
+/** Gives existing claims to the tenants in $1. `stamp` is a random value that each write of a claim must replace. */
 const REASSIGN = `update meridian.claim c set tenant = given.tenant, stamp = default
   from jsonb_populate_recordset(null::meridian.claim, $1) given
   where (c.index_name, c.hash) = (given.index_name, given.hash) and c.tenant is distinct from given.tenant`
@@ -81,7 +93,7 @@ interface FoundClaim {
 
 const jsonOf = (found: readonly FoundClaim[]): string => JSON.stringify(found.map(({ claim }) => claim))
 
-/** The agent's job that ends the doubts of the home about its claims. */
+/** Waits for doubts about the claims of this database, and ends each by fetching the claims that it may lack. */
 export class LostClaims {
   readonly #parts: MixedParts
   readonly #sleep: InterruptibleSleep
@@ -118,6 +130,11 @@ export class LostClaims {
     }
   }
 
+  /**
+   * Fetches the claims for one doubt, and deletes it. It throws if that is not possible yet, and `run` then tries again.
+   * A doubt concerns either the claims of one `tenant`, or all that were committed after `sinceMs`. After a takeover, `takenAt` has
+   * the former home's node, and the position up to which this database had replicated it.
+   */
   async #end(doubt: ClaimDoubt, signal: AbortSignal): Promise<void> {
     const { self, session, peers, clock, log } = this.#parts
     const local = await session.observe()
@@ -151,8 +168,8 @@ export class LostClaims {
   }
 
   /**
-   * Those of the silent databases whose rows may have lost their claims, while some tenants have no owner that answers. A
-   * former home is not among them: it has been silent for as long as a takeover takes.
+   * The silent databases that are worth waiting for, because their rows may have lost claims. There are none if every tenant has an
+   * owner that answers. The former home is never among them: it has already been silent for as long as a takeover takes.
    */
   #missed(silent: readonly string[], { sinceMs, takenAt }: ClaimDoubt): string[] {
     const { session, peers } = this.#parts
@@ -224,7 +241,11 @@ export class LostClaims {
     return written
   }
 
-  /** The keys whose rows in the database of `node` may lack a claim, although no request of that database has it. */
+  /**
+   * The tenants whose rows must be read in the database of `node`, because they may lack a claim that no request there has.
+   *
+   * @param hasForgotten that database has already deleted requests whose claims may be lost
+   */
   #keysToRead(node: string, { tenant, takenAt }: ClaimDoubt, hasForgotten: boolean): KeyRange[] {
     const { self, session, peers } = this.#parts
     const state = node === self ? session.state : peers.get(node)?.state
@@ -232,13 +253,15 @@ export class LostClaims {
     const copies = state.copies.filter((copy) => copy.state !== 'void')
     if (tenant !== null) return common([spanOfTenant(state.keyType, tenant)], owned(state))
 
-    // The home has the claims of the former home's rows up to `takenAt`. It cannot see the requests of a silent database.
-    // All ranges of a database share its marks, so their generations do not matter.
+    // Whether rows that were replicated up to the position `at` may lack claims. Rows of the former home may if they are later than
+    // `takenAt`. Rows of another database may if it is silent, so that its requests cannot be read, unless it had stopped writing
+    // there (a barrier), as for a planned move. Marks are numbered per database, so the comparison ignores the ranges' generations.
     const mayBeUnclaimed = (at: Position | undefined): boolean =>
       at !== undefined &&
       (at.node === takenAt?.node
         ? isBefore(takenAt, { ...at, generation: takenAt.generation })
         : at.barrier === undefined && typeof peers.get(at.node)?.state === 'string')
+    // The database owns these rows, and has deleted their requests, wrote them as the home, or took such rows over (`history`).
     const isSuspect = (copy: FilledCopy): boolean =>
       copy.state === 'leading' &&
       (hasForgotten || node === takenAt?.node || Object.values(copy.history).some(mayBeUnclaimed))

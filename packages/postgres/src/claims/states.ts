@@ -31,6 +31,10 @@ export interface ClaimState {
   readonly isUuidKey: boolean
 }
 
+/**
+ * One {@link ClaimState} for each spanning index, a unique index in which rows of different tenants can conflict. `reason` is the
+ * first of these that applies: the index cannot be claimed, there is no global table, or a setting prevents two-phase commit.
+ */
 const STATES = `select name as index, state, case when state = 'unprotected' then reason
       when state = 'exempt' and name <> all((select meridian.with_successors((select exempt from meridian.claim_settings)))::text[])
       then ${quoteText(UUID_KEY_REASON)} end as reason,

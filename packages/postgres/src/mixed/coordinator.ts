@@ -27,7 +27,8 @@ import type { Prepared } from './two-phase.ts'
 // 2. It waits for the decision: whether the application's transaction has committed.
 // 3. It commits or rolls back at the home, and stores the outcome, for which the proxy waits.
 //
-// A request may also carry claims, the global rows that reserve unique values for a tenant.
+// A request may also carry claims, the global rows that reserve unique values for a tenant. Each agent runs one `Coordinator`. The
+// order of the steps is in `two-phase.ts`, and this file supplies their I/O, the retries, and the cleanup of finished requests.
 
 const RETRY_MS = 200
 /**
@@ -42,9 +43,10 @@ const VOTE_MARGIN_MS = 1_000
 /** A request is kept this long after its outcome, for the proxy to read it, and for a new home to fetch its claims. */
 const KEPT_MS = 30_000
 const REPORT_AFTER_MS = 5_000
-/** How long a commit waits for this database to follow a new home. A move of its tenant waits only a little longer for it. */
+/** How long a commit waits for a new home while the home moves. It is short, because a move of the tenant waits for the commit. */
 const NEW_HOME_MS = 1_500
 const NEW_HOME_EVERY_MS = 20
+/** The schema name in this error tells the proxy to wait, and then to run the transaction again by itself. */
 const HOME_IS_MOVING: MixedRefusal = {
   code: '40001',
   message: 'meridian: the home is moving',
@@ -52,10 +54,13 @@ const HOME_IS_MOVING: MixedRefusal = {
   schema: MIXED.homeIsMoving,
 }
 
+/** What the agent gives to its jobs for mixed transactions and claims. A node is one region's database with its agent. */
 export interface MixedParts {
   /** The node of this agent. */
   readonly self: string
+  /** The agent's connections to its own database, and the last polled state of that database. */
   readonly session: Session
+  /** The databases of the other regions, by node. */
   readonly peers: ReadonlyMap<string, Peer>
   readonly clock: Clock
   readonly log: Logger
@@ -126,6 +131,7 @@ export class Coordinator {
     }
   }
 
+  /** Starts the requests that are newly announced, and those that have failed and are due for another attempt. */
   async #startDue(store: RequestStore, signal: AbortSignal): Promise<void> {
     const nowMs = this.#parts.clock.nowMs()
     const due = [...this.#announced.union(this.#failures)].filter(
@@ -168,7 +174,8 @@ export class Coordinator {
         // A former home that has been removed will never answer.
         if (!peers.has(home)) return 'aborted'
         const link = this.#linkTo(home, signal)
-        // A home of release 0.7.0 is not asked to free a claim that this database has not replicated yet, so a repair must.
+        // The request frees a claim that this database has not replicated yet. That change is left out for a home of release 0.7.0,
+        // so the agent must free the claim later, when it compares all claims with their rows (a repair).
         if (request.hasUnseenClaims && !link.hasMerged(id)) await store.askForRepair()
         return await link.finish(request, gid, decision)
       },
@@ -225,9 +232,9 @@ export class Coordinator {
     for (;;) {
       const found = await store.readHome()
       if (found === undefined || (found.home === null && found.isHere)) return undefined
-      // While this database copies the global rows again, it replicates from no home, so the peers' states must show the home.
-      // A former home uses them only for claims: it would list the global rows that the transaction has written and undone here
-      // as lost in the failover.
+      // While this database copies the global rows anew, it has no subscription that names the home. The peers' states then show it.
+      // A former home uses those states only for a request that has nothing but claims. Other global rows were written and undone
+      // in this database, and it would find these writes in its WAL, and wrongly list them as lost in the failover.
       const states = found.wasHere && !hasOnlyClaims ? [] : [...peers.values()].map(({ state }) => state)
       const home = found.home ?? findHome(states)
       if (home !== undefined) return { home, hasSynchronous: found.hasSynchronous }

@@ -42,14 +42,15 @@ const LOCKED: MixedRefusal = {
   message: 'meridian: another transaction holds a lock on the global rows of this transaction',
   hint: 'Run the transaction again.',
 }
-/** The writer of a unique value should learn whether the other transaction has taken it, so the proxy tries again. */
+/** The schema name makes the proxy repeat the transaction, so that the client learns whether the other one has taken the value. */
 const CLAIM_LOCKED: MixedRefusal = { ...LOCKED, schema: MIXED.homeIsMoving }
 
 /** Whether the home has refused only because of other transactions that are still running. */
 export const isBusy = (refusal: MixedRefusal): boolean => [OVERLOADED, LOCKED, CLAIM_LOCKED].includes(refusal)
 
+/** Waits until the node $1 has replicated the home's commits. Without an argument, the function waits for all regions with sessions. */
 const AWAIT_ORIGIN = 'select meridian.await_readers($1)'
-/** Unlike AND, this also waits for the other regions if the origin is too slow. */
+/** Both waits. The results are added, because AND would skip the wait for the other regions if that for the origin timed out. */
 const AWAIT_ALL = `${AWAIT_ORIGIN}::integer + meridian.await_readers()::integer = 2`
 
 const upgraded = new WeakSet<Database>()
@@ -71,7 +72,7 @@ export async function connectForCommits(address: DatabaseAddress, signal: AbortS
 }
 
 /**
- * Applies and prepares the changes of a request.
+ * Applies the changes of a request at the home, and runs PREPARE TRANSACTION with the identifier `gid`.
  *
  * @returns the error for the application, if the home refuses them
  * @throws if a later attempt may succeed, as while the home moves
@@ -121,7 +122,10 @@ export async function rollBackAt(db: Database, gid: string): Promise<void> {
   await Promise.all([db.query(WAIT_INSIDE_REGION), endPrepared(db, gid, 'rollback')])
 }
 
-/** Commits the prepared transaction. If somebody else has ended it, a second round trip looks for its receipt. */
+/**
+ * Commits the prepared transaction. If somebody else has ended it, a second round trip looks for its receipt, and without one the
+ * result is `aborted`. The result `unsure` means that it has committed, but that a failover of the home may lose that commit.
+ */
 export async function commitAt(
   db: Database,
   gid: string,

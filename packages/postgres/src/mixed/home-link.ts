@@ -31,7 +31,8 @@ import type { Decision } from './two-phase.ts'
 // pipelined connections, called lanes, and each has its own transaction.
 //
 // Whatever waits in a lane holds up the commits behind it. So a request gives up at once if its rows are locked, and is sent
-// again. The wait for replication uses other connections.
+// again. The wait for replication uses other connections. `coordinator.ts` keeps one `HomeLink` for each home, and calls `prepare`
+// and then `finish` for each request.
 
 /** The home flushes its WAL twice for each commit, and only separate connections can do that at the same time. */
 const LANES_MAX = 4
@@ -46,8 +47,12 @@ const LOCK_MS_MAX = 2_000
 const OWN_WAITS_MAX = 6
 /** How long a commit waits for one of the home's `max_prepared_transactions`. */
 const PLACE_MS_MAX = 2_000
-/** One origin leaves some places to the others, because its transactions stay prepared if it is lost in the middle of a burst. */
+/**
+ * A place is one of the home's `max_prepared_transactions`. One origin may use only this share of them, because its transactions
+ * stay prepared if it fails in the middle of a burst, and the other origins must still be able to commit.
+ */
 const SHARE_OF_PLACES = 7 / 8
+/** `tripMs` is the minimum of this many recent measurements. */
 const TRIP_SAMPLES = 16
 /** The cap on `tripMs`. A transaction at the origin sleeps for `tripMs` before it begins to poll for the home's answer. */
 const TRIP_MS_MAX = 400
@@ -67,7 +72,7 @@ export class HomeLink {
   readonly #clock: Clock
   readonly #signal: AbortSignal
   readonly #pool: Connections
-  /** A request needs a place for each prepared transaction, so that this origin stays within `max_prepared_transactions`. */
+  /** A semaphore with one place for each transaction that this origin may have prepared at the home at the same time. */
   readonly #places: Places
   readonly #lanes = new Set<Lane>()
   /** The ids of the running requests for which {@link hasMerged} is true. */
@@ -146,9 +151,12 @@ export class HomeLink {
   }
 
   /**
-   * Commits or rolls back the prepared transaction. After a commit of the application's rows, it waits until the origin and all
-   * regions with sessions have replicated them. No application reads claims. So for those it waits at most for the origin, and
-   * reports `replicated` even if that wait times out.
+   * Commits or rolls back the prepared transaction. After a commit, it waits for the replication of the rows:
+   *
+   * - The application's global rows must reach the origin and all regions with sessions. The result is then `replicated`, and after a
+   *   timeout `committed`.
+   * - Claims alone, which no application reads, must reach only the origin, and give `replicated` even after a timeout.
+   * - Merged claims (see {@link hasMerged}) need no wait, because the origin's next write does not depend on its replica of them.
    */
   async finish(request: Request, gid: string, decision: Decision): Promise<Exclude<MixedOutcome, 'lost'>> {
     const { id, hasOnlyClaims, isMerged } = request

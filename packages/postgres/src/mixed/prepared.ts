@@ -10,8 +10,8 @@ import type { Decision } from './two-phase.ts'
 // also global rows (such as users), which only another database, the home, may commit. So its changes to global rows, called a
 // request, are prepared at the home until the origin has committed or rolled back.
 //
-// Nothing of a prepared transaction is visible except its identifier (gid), so that says whom to ask for the decision:
-// `meridian/ORIGIN/REQUEST/RANDOM/TENANT`.
+// Other sessions can see only the identifier (gid) of a prepared transaction. So the gid names the origin and the request, and the
+// home's agent (the process that manages that database) knows whom to ask for the decision: `meridian/ORIGIN/REQUEST/RANDOM/TENANT`.
 
 const GID_LENGTH_MAX = 199
 

@@ -31,6 +31,8 @@ import type { Decision, Prepared } from './two-phase.ts'
 // - The decision is whether that transaction has then committed.
 // - The outcome says how both halves have ended. It is `lost` if only the origin has committed. The global rows then go into
 //   the quarantine, the list of lost transactions that an operator reviews.
+//
+// `coordinator.ts` drives these stages through a `RequestStore`. The home is usually another node: a region's database with its agent.
 
 export interface Request {
   readonly id: string
@@ -74,13 +76,13 @@ interface Vote {
 type Image = NonNullable<Change['new']>
 type ChangedRow = Readonly<Record<'schema' | 'table', string> & Record<'old' | 'new', Image | null>>
 
-/** The most earlier keys that stay valid for the sake of a long transaction. */
+/** The most earlier signing keys that stay valid for the sake of a long transaction. */
 const EARLIER_KEYS_MAX = 48
 
 /**
- * Creates the key for new requests, without which this database accepts no mixed transaction. The server generates it, so no
- * statement or parameter can bring it into a log. The key before it stays valid for the requests that are on their way. Still
- * earlier ones stay while a transaction that may see one of them as the present key is running.
+ * Creates the key with which new requests are signed and encrypted. Without one, this database accepts no mixed transaction.
+ * PostgreSQL generates it, so no statement or parameter can bring it into a log. The previous key stays valid for the requests that
+ * are on their way. Still earlier keys stay while a transaction runs whose snapshot may show one of them as the present key.
  */
 export async function createSecret(db: Database): Promise<void> {
   const random = 'uuid_send(gen_random_uuid())'
@@ -105,14 +107,19 @@ const READ = `select id, (meridian.now_ms() - at_ms)::float8 as "ageMs", documen
     ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", ${IS_MERGED} as "isMerged", ${HAS_UNSEEN_CLAIMS} as "hasUnseenClaims",
     refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
   from meridian.mixed_request where id = any($1::uuid[]) and outcome is null order by at_ms`
+/** Reads the {@link HomeFacts}. The row of `meridian.copy` with the empty key says whether the global rows are or were owned here. */
 const READ_HOME = `select ${HOME_NODE} as home, meridian.claims_for(null) as "isHere", (${HAS_SYNCHRONOUS}) is true as "hasSynchronous",
   exists (select from meridian.copy where start_key = '' and document ->> 'state' in ('leading', 'retired')) as "wasHere"`
-/** The commit of the waiting transaction makes its vote durable. */
+/**
+ * Stores votes without waiting for a WAL flush, because the commit of the waiting transaction flushes them. `ballot` has a unique
+ * index, through which a transaction under REPEATABLE READ finds its vote although its snapshot hides the row.
+ */
 const STORE_VOTES = `update meridian.mixed_request r set vote = v.vote, ballot = r.id || v.vote, refusal = v.refusal, home = v.home, gid = v.gid
   from jsonb_to_recordset($2) v (id uuid, vote text, refusal jsonb, home text, gid text)
   where r.id = any($1::uuid[]) and r.id = v.id and r.vote is null returning r.id, set_config('synchronous_commit', 'off', true)`
 /** Waiting transactions poll the sequence `mixed_votes`, and look for their vote when it has changed. */
 const WAKE = `select nextval('meridian.mixed_votes'), setval('meridian.mixed_trip_ms', $1)`
+/** Returns `commit` or `rollback` for each of the given requests whose transaction has ended. */
 const DECIDE = `select * from (select id, meridian.decision_for(id, gid) as decision from unnest($1::uuid[], $2::text[]) given (id, gid) offset 0) asked
   where decision is not null`
 /** Also empties the request, except for its claims, which a failover of the home may lose: see `../claims/lost-claims.ts`. */
@@ -204,7 +211,7 @@ export class RequestStore {
     }
   }
 
-  /** Stores the outcome. The global rows of a `lost` transaction go into the quarantine, under the shard of the global rows. */
+  /** Stores the outcome. For `lost`, the same transaction adds the request's global rows to the quarantine. */
   async storeOutcome(id: string, outcome: MixedOutcome, type: KeyType): Promise<void> {
     if (outcome !== 'lost') return void (await this.#storeOutcome({ id, outcome }))
     await this.#connections.use((db) =>
@@ -223,9 +230,10 @@ export class RequestStore {
 const idsOf = (items: readonly { readonly id: string }[]): string[] => items.map(({ id }) => id)
 
 /**
- * Adds the global rows of a request to the quarantine. The entry is filed under the transaction's tenant, and under the
- * failover that has ended this database's ownership (generation) of it. So the lists of that tenant and of that outage have it.
- * Its time is that of the request, so it precedes the tenant's rows.
+ * Adds the global rows of a request to the quarantine, the table `meridian.lost`. They are lost because a failover took the
+ * transaction's tenant from this database. The entry names that tenant, and the generation (the number of the ownership) under which
+ * this database had it, so an operator finds it both under the tenant and under the outage. It is stored under the first shard, to
+ * which global rows belong. It has the time of the request, so it is listed before the tenant's rows of the same transaction.
  */
 async function listAsLost(db: Database, type: KeyType, id: string): Promise<void> {
   const tables = [...(await tableFacts(db)).values()]
@@ -249,6 +257,7 @@ async function listAsLost(db: Database, type: KeyType, id: string): Promise<void
     throw new Error('its global rows are lost, and this database has no range under which to list them')
 }
 
+/** Converts a change of a request to the form in which the quarantine lists lost changes. */
 function changeOf({ schema, table, old, new: row }: ChangedRow, tables: readonly TableFacts[], tenant: string): Change {
   const { columns, primaryKey } = tables.find((each) => each.schema === schema && each.name === table) ?? DROPPED
   const only = (image: Image, names: readonly string[]): Image =>

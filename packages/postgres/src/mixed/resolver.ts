@@ -21,6 +21,7 @@ const REPORT_AFTER_MS = 5_000
 const ANSWER_MS_MAX = 5_000
 const PEER_CONNECTION = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
 
+/** Meridian's prepared transactions in this database that are older than `RESOLVE_AFTER_MS`, the oldest first. */
 const LEFT_BEHIND = `select gid, "ageMs" from pg_prepared_xacts, abs(date_part('epoch', now() - prepared) * 1000) "ageMs"
   where database = current_database() and starts_with(gid, '${GID_PREFIX}') and pg_has_role(owner, (
     select relowner from pg_class where oid = 'meridian.installation'::regclass), 'usage') and "ageMs" > ${RESOLVE_AFTER_MS} order by prepared`
@@ -42,7 +43,7 @@ export class Resolver {
     const { session, clock, log } = this.#parts
     for (;;) {
       await clock.sleep(POLL_EVERY_MS, signal)
-      // The agent's regular poll shows the oldest writer, so an idle database needs no further query.
+      // The agent's regular poll shows the oldest open transaction that has written, prepared or not. Without one, no query is needed.
       if (!session.state.writers.some(({ isHere }) => isHere)) this.notes = []
       else
         await this.#resolveAll(signal).catch((error: unknown) => {
