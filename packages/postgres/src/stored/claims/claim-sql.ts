@@ -31,7 +31,21 @@ const isAdmitted = (type: KeyType): string =>
 /** The most claims that one transaction writes away from the home, so that its commit stays within the limits of size and time. */
 const PENDING_MAX = 2_000
 
-/** The table of claims, and the functions by which the trigger of `trigger-sql.ts` maintains it. The script is idempotent. */
+/**
+ * The table of claims, and the functions by which the trigger of `trigger-sql.ts` maintains it. The script is idempotent.
+ *
+ * The entry point is `assign_claim`, which the trigger calls for each value that a row has taken or freed:
+ *
+ * 1. It does nothing for a tenant that this database does not own.
+ * 2. If the transaction can claim, `change_claim` writes the claim at the home, or elsewhere records it for the commit. A value that
+ *    another database's tenant has claimed gives SQLSTATE 23505, or a retryable error for ON CONFLICT (`refuse_claimed`).
+ * 3. If the key of the hashes has not been replicated here yet, a new value gets a retryable error, provided that the older values of
+ *    its index have been claimed (`is_filled`).
+ * 4. Otherwise the value is only checked against the local claims, and `note_unclaimed` leaves the note for the agent.
+ *
+ * `insert_claim` runs at the home, for a claim that another database has sent. `meridian.forced` has a row for an order of
+ * `force-open`, with which an operator lets a database write without the cluster.
+ */
 export const claimSql = (type: KeyType): string => `
 -- Each write changes the stamp, so the home detects a write that was based on an outdated copy of the claim.
 create table if not exists meridian.claim (

@@ -7,6 +7,7 @@ import { isUuidKey, keyOf } from './unique-index-sql.ts'
 // Lists the claimed unique indexes, and the statements that they slow down. A claim is a row of `meridian.claim` that reserves
 // a unique value, such as a slug, for one tenant in all regions. Claims commit in one database, the home, so such a write in
 // another region waits for round trips to it. With this list, an operator can decide whether to exempt an index from claims.
+// `postgres check` and the dry run of a tenant's move show it.
 
 export interface ClaimedIndex {
   readonly index: string

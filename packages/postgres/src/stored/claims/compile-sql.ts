@@ -29,6 +29,7 @@ export const COMPILED_MARK = '-- A copy has its compiled part here.'
 /** Both keys of the advisory lock that serializes writing the copies. */
 const COMPILE_LOCK = `${BASE_LOCKS - 6}, 2`
 
+/** A condition on `pg_trigger`: the trigger runs a function of Meridian whose name has this prefix. */
 const runs = (prefix: string): string =>
   `exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, '${prefix}'))`
 
@@ -44,20 +45,25 @@ export const UNCOMPILED_TABLES = `select nspname as schema, relname as name from
 const WATCHES_TABLE = `'%1$s'::regclass is not null`
 
 /**
- * The static SQL of `claim_row`. For `format`, with the OID of the table, the guards, the old columns, the new columns, and an
- * expression for the table of the trigger. It compares bytes, so it needs no operator of the columns' types.
+ * The static SQL of `claim_row`, which returns if an UPDATE has changed no indexed column. It compares bytes, so it needs no operator
+ * of the columns' types. The arguments of `format` are: 1 the OID of the table, 2 the guards, 3 the old columns, 4 the new columns,
+ * and 5 an expression for the table of the trigger.
  */
 const SKIP_UNCHANGED = `if tg_op = 'UPDATE' and %5$s = '%1$s'::regclass %2$s then
     if ${WATCHES_TABLE} and record_image_eq(row(%3$s), row(%4$s)) then return null; end if;
   end if;`
 
+/** A part of {@link INDEX_BRANCH}: it computes the indexed value and the tenant of the row `old` or `new`. */
 const readRow = (row: string, columns: string): string =>
   `select %3$s, %4$s into ${row}_value, ${row}_tenant from (select ${columns}) t where ${WATCHES_TABLE};`
 
 /**
- * The static SQL of `claim_values` for one index. For `format`, with the OID of the table, the name of the index, its
- * `value_sql`, the tenant column, the guard, the old columns, the new columns, a condition on their types, and whether the index
- * allows duplicates. After a column has got another type, `value_sql` may fail, so the agent claims those values later.
+ * The static SQL of `claim_values` for one index. After a column has got another type, `value_sql` may fail. So the branch then only
+ * leaves a note (`note_unclaimed`), and the agent, the process that manages the database, claims those values later.
+ *
+ * The arguments of `format` are: 1 the OID of the table, 2 the name of the index, 3 its `value_sql` (an expression for the indexed
+ * value as text), 4 the tenant column, 5 the guard, 6 the old columns, 7 the new columns, 8 a condition that their types are
+ * unchanged, and 9 whether the index can hold duplicates for a time.
  */
 const INDEX_BRANCH = `elsif root = '%1$s'::regclass and i.name = %2$L and i.value_sql = %3$L and %5$s then
       if not (${WATCHES_TABLE} and %8$s) then
@@ -82,7 +88,16 @@ const columnsOf = (
 ): string => `(select attnum, attname, atttypid, concat('"', replace(attname, '"', '""'), '"') as quoted
         from pg_attribute where attrelid = target and attnum = any(${numbers}) and attnum > 0) a`
 
-/** The script is idempotent. */
+/**
+ * The functions that generate the copies. The script is idempotent.
+ *
+ * 1. `claim_branches` fills in the two templates above for one table. Its guards compare `index_shape` with a constant.
+ * 2. `outdated_claim_copies` puts that SQL into the source text of the general functions, in place of {@link COMPILED_MARK}.
+ * 3. `write_claim_copies` creates those copies whose text has changed.
+ *
+ * There are two entry points: `create_claim_trigger` for a table that needs the trigger, and `compile_claims` for all tables whenever
+ * the list of claimed indexes is refreshed.
+ */
 export const CLAIM_COMPILE_SQL = `
 -- The definition of an index, and the full names of some columns. It reads the present catalog, whatever the snapshot is.
 create or replace function meridian.index_shape(target regclass, index_name text, numbers integer[]) returns text language sql immutable ${SAME_TEXT} as $$

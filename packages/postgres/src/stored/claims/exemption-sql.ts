@@ -14,7 +14,11 @@ import { claimName, isUuidKey, keyOf, SAME_TEXT } from './unique-index-sql.ts'
 /** The text of a parsed expression, which has the numbers of its columns in place of their names. */
 const treeOf = (expression: string): string => `regexp_replace(${expression}::text, ' :location -?[0-9]+', '', 'g')`
 
-/** The script is idempotent. */
+/**
+ * The script is idempotent. A successor is a new index on the same table and key columns as one in `meridian.known_index`.
+ * `exempt_names` only reads, and includes successors that are not recorded yet. `follow_exemptions` records them. It runs at each
+ * refresh of the list of claimed indexes (`index-sql.ts`), which the agent and migrations do after a change of the schema.
+ */
 export const EXEMPTION_SQL = `
 -- Has a row if primary keys of type uuid are exempt, except those that are included. Keyspaces that had claims in 0.7.0 have none.
 create table if not exists meridian.uuid_key_rule (single boolean primary key default true check (single), included text[] not null);

@@ -74,7 +74,8 @@ end $$;
 `
 
 /**
- * SQL that adapts the claims to a migration, inside its transaction.
+ * SQL that adapts the claims to a migration, inside its transaction. It refreshes the list, and creates the missing triggers. A
+ * migration writes no claims, so the indexes of the changed tables are marked as not filled, which makes the agent claim their values.
  *
  * @param changed a query for the OIDs of the tables whose rows the migration may have changed
  */

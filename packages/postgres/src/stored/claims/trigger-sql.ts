@@ -32,7 +32,15 @@ const CHANGED = 'meridian.changed_values'
 /** The setting is searched and copied for each value, so beyond this length its entries are replaced by `*`. */
 const CHANGED_LENGTH_MAX = 4_000
 
-/** The script is idempotent. */
+/**
+ * The trigger's functions, of which the last ones call the first. The script is idempotent.
+ *
+ * - `claim_row` is the trigger function. It does nothing in a migration.
+ * - `claim_values` computes the old and the new value of the row for each index in `meridian.claimed_index`.
+ * - `follow_value` notes a changed value in the setting {@link CHANGED}. Usually it then passes the value straight to `assign_claim`
+ *   (`claim-sql.ts`), which writes or deletes the claim.
+ * - `settle_claim` is the slow path for the two cases in the header. It first reads the index to find the tenant that has the value.
+ */
 export const claimTriggerSql = (type: KeyType): string => `
 -- Gives the claim of one value to the tenant that has the value now, or deletes it. "image" is a row of "writer" with that value.
 create or replace function meridian.settle_claim(i meridian.claimed_index, value text, writer ${type}, image anyelement) returns void language plpgsql as $$

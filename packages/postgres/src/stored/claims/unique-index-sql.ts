@@ -2,6 +2,10 @@
 // the SQL with which their values are claimed. A claim is a row with the hash of a value, which reserves it for one tenant in
 // all regions (see `claim-sql.ts`). The queries use no object of the schema `meridian`, so `postgres check` runs them before
 // the installation too.
+//
+// `uniqueIndexesSql` classifies all unique indexes, and `spanningIndexesSql` adds the generated SQL for those that need claims. The
+// fragments before them use their aliases: `i` for `pg_index`, `x` for the index in `pg_class`, `t` for the table with its tenant
+// column, and `equal` for the result of `EQUAL_COLUMNS`. Global rows have no tenant, and only one database, the home, writes them.
 
 /** Function options under which values and definitions have the same text in every session and database. */
 export const SAME_TEXT = `set search_path = pg_catalog, pg_temp set timezone = 'UTC' set datestyle = 'ISO, MDY' set intervalstyle = postgres
@@ -27,6 +31,7 @@ export const SKIP_REASONS = {
 
 export type SkipCause = keyof typeof SKIP_REASONS
 
+/** A query for the tables that Meridian manages in an installed database. A table of global rows has the tenant column ''. */
 export const LISTED_TABLES = 'select relation, tenant_column from meridian.listed_table'
 
 /** SQL for the numbers of the key columns of a row of `pg_index`. An expression has the number 0. */
@@ -40,7 +45,7 @@ export const claimName = (schema: string, name: string): string =>
 export const isOwnKey = (index: string): string => `(${index}.indisprimary and ${index}.indnkeyatts = 1 and not exists (
   select from pg_constraint where conrelid = ${index}.indrelid and contype = 'f' and ${index}.indkey[0] = any(conkey)))`
 
-/** SQL for whether it is such a key of type uuid. Applications make these at random, so new keyspaces exempt them by default. */
+/** SQL for whether an {@link isOwnKey} has the type uuid. Such values are random, so by default they are exempt from claims. */
 export const isUuidKey = (index: string): string => `(${isOwnKey(index)} and exists (
   select from pg_opclass where oid = ${index}.indclass[0] and opcintype = 'uuid'::regtype))`
 
@@ -57,13 +62,14 @@ const hasColumn = (condition: string): string => `exists (select from pg_attribu
       where attrelid = t.relation and attname = any(equal) and (${condition}))`
 
 /**
- * Sequences generate other numbers in each region. A default that only uses one does not count: `'user' || nextval(...)` is a
- * placeholder for a name that users choose, and `nextval(...) % 1000` repeats.
+ * The index includes an id from a sequence. Meridian makes sequences generate different numbers in each region, so such ids cannot
+ * conflict. A default that only uses a sequence does not count: `'user' || nextval(...)` is a placeholder for a name that users
+ * choose, and `nextval(...) % 1000` repeats.
  */
 const HAS_SEQUENCE_ID = hasColumn(`attidentity <> '' or typcategory = 'N'
         and generator ~ '^[(]?nextval[(]''([^'']|'''')+''::regclass[)]([)]::(smallint|integer|bigint|numeric))?$'`)
 
-/** Any UUID but a generated primary key may come from a client, or from another system. */
+/** The index is a primary key whose default generates a UUID. Any other UUID may come from a client or another system, and repeat. */
 const HAS_GENERATED_UUID = `i.indisprimary and ${hasColumn(`atttypid = 'uuid'::regtype and generator ~ '(random_uuid|uuid\\w*v[147]\\w*)[(][)]$'`)}`
 
 /** The columns `equal` refer to one row of a tenant, so rows that conflict have the same tenant. */

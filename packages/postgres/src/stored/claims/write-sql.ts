@@ -16,11 +16,14 @@ import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 // carry that write and its undoing to the home, whose apply worker would wait for the prepared claim. In synchronous mode, the
 // commit that decides about the prepared claim would wait for that worker.
 //
-// That copy lacks the database's own latest commits. Example: tenant 42 inserts the slug `summit`, and deletes it before the claim
-// has come back. So a change names the tenants that have written the value, and the home merges it: it replaces the claim of any of
-// them, whatever the copy has shown. This is safe because the unique index lets only one transaction at a time write the value.
-// That is not so for a deferrable index, or for a row without a tenant, which any region may write. Such a change names no writers.
-// The home then demands the stamp of the copy, and the commit waits until the copy has the new one.
+// A database's copy of the table lacks the claims of its own latest commits, until replication brings them back. Example: tenant 42
+// inserts the slug `summit`, and deletes it before the claim has arrived. So a change names the tenants that have written the value,
+// and the home merges it: it replaces the claim of any of these tenants, whatever the copy has shown. This is safe because the
+// application's unique index lets only one transaction at a time write the value.
+//
+// A deferrable index gives no such guarantee, and neither does a row without a tenant, which any region may write. Such a change names
+// no writers. The home then demands that its claim has the stamp that the copy has shown, and the commit waits for the new stamp to
+// be replicated.
 
 /**
  * A setting with the hash and the ctid of each pending claim of the transaction, the newest first. Under SERIALIZABLE, a scan of
@@ -29,7 +32,17 @@ import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 const PENDING = 'meridian.pending_claims'
 const IS_SERIALIZABLE = `current_setting('transaction_isolation') = 'serializable'`
 
-/** The script is idempotent. Each function that writes a claim returns false if the claim is another database's, or is missing. */
+/**
+ * The script is idempotent. The trigger calls `change_claim`, and `is_held` says whether any row has the value afterwards.
+ *
+ * - At the home, it calls `write_claim`. If some database is in synchronous mode, `write_claim_briefly` limits the wait for a lock.
+ * - Elsewhere, it calls `record_claim`, which keeps one row of `meridian.pending_claim` for each value, with the old and the new claim
+ *   as JSON (images). For the first such row, `schedule_claims` queues the deferred trigger that runs the two-phase commit. That
+ *   trigger calls `take_pending_claims`, and the home applies each change with `merge_claim`, `replace_claim` or `insert_claim`.
+ *
+ * `write_claim` and `record_claim` return false if the claim belongs to a tenant of another database, or if a claim that is to be
+ * deleted is missing. The fence is the check that this database may write a tenant now, and `meridian.admit` is its entry point.
+ */
 export const claimWriteSql = (type: KeyType): string => {
   const parameters = `claimed_index text, hashed uuid, is_held boolean, holder ${type}, writer ${type}`
   const image = (...values: string[]): string =>

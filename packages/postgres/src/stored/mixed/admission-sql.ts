@@ -17,7 +17,16 @@ import { IS_RELAYED, IS_TENTATIVE, PLAN_ONCE, RECORD_TRIGGER } from './protocol.
 // A gate is an entry of the setting `meridian.gates`, which lists the tenants that the transaction has written. A claim is a
 // global row that reserves a unique value.
 
-/** The script is idempotent. It belongs to the fence, whose functions call it. */
+/**
+ * The script is idempotent. It belongs to the fence, whose functions call it (`../fence/global-sql.ts`).
+ *
+ * - `stays_for_tenant` makes the decision, at the transaction's first write of a global row.
+ * - `mixed_obstacle` and `transaction_obstacle` return NULL if a two-phase commit is possible, and otherwise the remedy, for the hint
+ *   of an error. A session must be relayed, which means that it comes through a proxy that can pass its changes on.
+ * - `replay_value` serves the opposite case: a transaction that has written only global rows turns out to need another region's
+ *   tenant. It returns the text with which the proxy replays the transaction there, or NULL if that is not possible. The text has the
+ *   ids and times that defaults have generated so far, because the application may have seen them.
+ */
 export const MIXED_ADMISSION_SQL = `
 -- The keys that protect requests on their way through the proxy: see signing-sql.ts. The agent creates and replaces them.
 create table if not exists meridian.mixed_secret (single boolean primary key default true check (single), secret bytea not null);

@@ -48,13 +48,26 @@ const SPLIT = 'Write the global rows in a transaction of their own, or move the 
 const pauseSql = (dueMs: string): string => `pg_sleep(greatest(${dueMs} - meridian.now_ms(), ${POLL_MS.min},
       least((meridian.now_ms() - ${dueMs}) / 4, ${POLL_MS.max})) / 1000::float8)`
 
-/** SQL for the first tenant in `meridian.gates`, which lists the tenants that a transaction has written. */
+/** SQL for the first tenant in the setting `meridian.gates`, which lists the tenants that a transaction has written. */
 function firstTenantSql(type: KeyType): string {
   const tag = `substring(current_setting('meridian.gates', true) from '/([^/;*]*);')`
   return type === 'text' ? `convert_from(decode(${tag}, 'hex'), 'UTF8')` : tag
 }
 
-/** The script is idempotent. */
+/**
+ * The tables and functions for the steps in the header. The script is idempotent. Some steps need an unusual technique:
+ *
+ * - `commit_mixed` must run after all other deferred triggers. So the first write of a global row or a claim inserts a row into
+ *   `meridian.commit_turn`. Its deferred trigger, `at_commit_turn`, queues itself again by another insert, until the command ids
+ *   (`cmin`) show that no other command has run between two of its calls.
+ * - A snapshot under REPEATABLE READ hides the vote. So `has_vote` tries to insert the same `ballot`, and a unique violation proves
+ *   that the vote is there. SQLSTATE MD010 only serves to undo that insert.
+ * - A transaction holds an advisory lock from its request to its end. So `decision_for` can tell one that is still running from one
+ *   that has rolled back, although neither has a visible decision row.
+ *
+ * The fence is the check that a database may write a tenant: `admit` runs it for a write, and `check_gates` repeats it at the commit.
+ * A tombstone is a global row with the key of a deleted one, from which other regions run their ON DELETE actions.
+ */
 export const mixedCommitSql = (type: KeyType): string => `
 -- The mixed transactions of this database that have reached their commit. "vote" is yes, retry or no. With a yes, "gid" is
 -- the transaction that is prepared at "home". "outcome" is a MixedOutcome. The agent deletes a row soon after it has one.

@@ -14,7 +14,10 @@ import { MIXED } from './protocol.ts'
  */
 const SURVIVES = 'meridian.survives_duplicate'
 
-/** The script is idempotent. */
+/**
+ * The script is idempotent. The triggers that record claims and global rows for the home call `note_duplicate_handling` at each write.
+ * If the home then reports a duplicate at the commit, `retry_duplicate` raises 40001, or returns so that its caller raises 23505.
+ */
 export const DUPLICATES_SQL = `
 -- Whether the running statement has an ON CONFLICT clause. A string with these words costs only a needless retry.
 create or replace function meridian.is_upsert() returns boolean language plpgsql as $$

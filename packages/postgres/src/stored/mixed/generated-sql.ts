@@ -1,16 +1,19 @@
 import { GENERATED_VALUES_PREFIX, SEVERAL_GATES, TOO_MANY_GENERATED } from '../setting-values.ts'
 import { MIXED } from './protocol.ts'
 
-// Lets a replay generate the same values as the first attempt. Example: `INSERT INTO users ... RETURNING id` runs at the
-// home, and returns 17. The next statement makes user 17 a member of a tenant in eu-west, so the proxy replays the
-// transaction there. That database's sequence would give the user another id than the one that the application has.
+// Keeps generated values, such as ids, the same when the proxy replays a transaction: rolls it back, and runs its statements again in
+// another region. Example: `INSERT INTO users ... RETURNING id` runs at the home, the database that writes global rows (rows without
+// a tenant), and returns 17. The next statement makes user 17 a member of a tenant in eu-west, so the proxy replays the transaction
+// there. That database's sequence would give the user another id than the one that the application has.
 //
-// So a trigger notes the generated values of each new global row in the setting `meridian.generated`, with a digest of the
-// row's other columns. In the replay, it gives them to the first row with the same digest.
+// So the trigger `keep_generated` notes the generated values of each new global row in the setting `meridian.generated`, with a digest
+// of the row's other columns. The proxy passes these notes to the replay, in the setting `MIXED.replayed`. There, the same trigger
+// gives the values to the first row with the same digest. A gate is an entry of `meridian.gates`, the list of the written tenants.
 
-/** The limit for the noted values, which is enough for about 80 rows. They must fit into an error of the fence. */
+/** The limit for the noted values, which is enough for about 80 rows. They reach the proxy in a field of an error, and must fit. */
 const CHARACTERS_MAX = 8_000
 
+/** A condition on a column: it is an identity, or its default is a sequence, a time or a random value, and the writer may set it. */
 const IS_GENERATED = `coalesce(nullif(typbasetype, 0), atttypid) = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
       and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), typdefault, '') ~* '(nextval|now|timestamp|random[a-z0-9_]*|uuid[a-z0-9_]*)[(]|current_timestamp|localtimestamp')
       and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select')`

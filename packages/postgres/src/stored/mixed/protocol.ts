@@ -1,19 +1,19 @@
 import { BASE_LOCKS } from '../fence/locks.ts'
 
-// A mixed transaction writes rows of a tenant and global rows, although another database, the home, owns the global rows.
-// It runs at the tenant's owner, here called its origin, and commits in both databases or in neither:
+// The names, settings and SQL fragments that proxies, agents and databases share for mixed transactions. Such a transaction writes
+// rows of a tenant and also global rows (rows without a tenant, such as users), although another database, the home, owns the global
+// rows. It runs at the tenant's owner, here called its origin, and commits in both databases or in neither:
 //
 // 1. Its global writes go to the origin's own copy, so that its reads, triggers and foreign keys work. They are tentative.
-// 2. At COMMIT, the last deferred trigger withdraws them, because only the home's stream may change that copy. It sends the
-//    changed rows as a notice to the proxy, which stores them as a request on another connection.
+// 2. At COMMIT, the last deferred trigger withdraws (undoes) them, because only replication from the home may change that copy. It
+//    sends the changed rows as a notice to the proxy, which stores them as a request on another connection.
 // 3. The origin's agent applies the changes at the home, if the old rows still match there, and runs PREPARE TRANSACTION.
 //    It stores the result as the request's vote.
 // 4. The waiting trigger sees the vote, checks the fence again, and lets the transaction commit with a decision row.
 // 5. The agent runs COMMIT PREPARED. If it dies first, the home's agent asks the origin for the decision row.
 //
-// Global rows, such as users, belong to no tenant. Claims are global rows that reserve unique values. The agent is the process
-// that manages a database, and the fence is the check that a database may still write a tenant. The proxy replays a transaction
-// by rolling it back and running its statements again. This file has the names that all of them share.
+// Claims are global rows that reserve unique values. The agent is the process that manages a database, and the fence is the check that
+// a database may still write a tenant. The proxy replays a transaction by rolling it back and running its statements again.
 // `docs/internals/mixed-transactions.md` explains what happens in moves and takeovers.
 
 /** The settings, SQLSTATEs and queries by which a database and a proxy communicate about mixed transactions. */
@@ -67,7 +67,9 @@ export type MixedOutcome = 'replicated' | 'committed' | 'unsure' | 'aborted' | '
 
 /** A setting that is `on` from a transaction's first tentative write, and `withdrawn` at its commit. */
 export const TENTATIVE = 'meridian.tentative'
+/** SQL: the transaction has written global rows tentatively. */
 export const IS_TENTATIVE = `current_setting('${TENTATIVE}', true) <> ''`
+/** SQL: the session comes through a proxy that passes its requests on. */
 export const IS_RELAYED = `current_setting('${MIXED.relayed}', true) = 'on'`
 
 /** The trigger that records tentative writes. By its name it fires after `meridian_write`, which makes a write tentative. */

@@ -2,16 +2,37 @@ import { raiseSql } from '../refusals.ts'
 import { WITHDRAWN } from '../setting-values.ts'
 import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
 
-// Records and applies the changes that a mixed transaction makes to global rows. A mixed transaction writes a tenant in one
-// database, its origin, and also global rows (such as users), which only another database, the home, may commit. So its writes
-// to the origin's replica of these rows are only tentative. A trigger records them, and at the commit they are applied
-// backwards at the origin, to undo them, and forwards at the home (`protocol.ts`). Claims, the global rows that reserve unique
-// values, are applied by functions of their own.
+// Records the changes that a mixed transaction makes to global rows, and applies them. Global rows, such as users, belong to no tenant.
+// Only one database, the home, may commit them, and every other database has a replica. A mixed transaction runs in such another
+// database, its origin, and writes both a tenant and global rows. Its writes to the replica are tentative: they serve its own reads
+// and foreign keys, but never commit there. The functions run in this order:
 //
-// An image is a row as a JSON object, with each value as text. A change has `schema`, `table`, and the images `old` and
-// `new`, of which an insert or a delete has only one. The functions need `FIXED_SETTINGS`, which their callers set.
+// 1. For each written global row, the trigger `record_tentative` stores the old and the new version in `meridian.tentative_image`.
+// 2. At COMMIT, `commit_mixed` (`commit-sql.ts`) calls `net_changes`, which reduces these versions to one change for each row.
+// 3. `apply_changes` runs these changes backwards at the origin, which undoes the tentative writes.
+// 4. `apply_changes` runs them forwards at the home, in a two-phase commit. It fails with SQLSTATE 40001 if an old row differs there.
+//
+// An image is a version of a row as a JSON object, with each value as text. A change has `schema`, `table`, and the images `old` and
+// `new`, of which an insert or a delete has only one. Example: a transaction renames user 7 from A to B, and then to C.
+//
+//     recorded:  -1 {id: 7, name: A}   +1 {id: 7, name: B}   -1 {id: 7, name: B}   +1 {id: 7, name: C}
+//     change:    old {id: 7, name: A}, new {id: 7, name: C}
 
-/** The script is idempotent. */
+/**
+ * The script is idempotent. Images must have the same text in every session, so the functions need `FIXED_SETTINGS`, which their
+ * callers set. In the SQL, `root` is a table, or the partitioned table of a partition.
+ *
+ * - `record_tentative` ignores rows that have a tenant. Its insert into `meridian.commit_turn` queues the deferred trigger that calls
+ *   `commit_mixed`. After that call, only a cursor WITH HOLD can still write, which is refused. `note_duplicate_handling` records
+ *   whether the write might have survived a duplicate, as with ON CONFLICT, which decides the error if the home finds one.
+ * - `net_changes` adds up the signs of equal images, so that intermediate versions cancel out (`summed`). It then pairs the removed and
+ *   the added image of each key (`paired`). In a table without a key, each remaining image is a delete or an insert of its own. If all
+ *   images of a key cancel out and the row exists, the result is an update that changes nothing.
+ * - `removed_keys` runs at the home, which then looks for rows that still refer to these keys.
+ * - `apply_changes` calls the row before a change `was`, and the row after it `becomes`. It finds and locks a row by its key and its
+ *   whole image, and writes only the columns that differ. Changes of claims, the global rows that reserve unique values, go to
+ *   functions of their own (`../claims/`). Only they can have `writers`, the tenants that have written the value.
+ */
 export const ROW_CHANGES_SQL = `
 -- The images that running transactions have removed (-1) or added (1). No row is ever committed.
 create unlogged table if not exists meridian.tentative_image (relation regclass not null, image jsonb not null, sign integer not null)
