@@ -7,39 +7,49 @@ import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.t
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
 import { CHECK_ORIGIN, ORIGIN_SQL } from './origin-sql.ts'
 
-// The PL/pgSQL core of the fence: the triggers that refuse writes to tenants that this database does not own.
+// The PL/pgSQL core of the fence: the triggers that refuse writes to tenants that this database does not own. `fence-sql.ts` installs
+// these functions, and the triggers on the application's tables call them.
 //
-// Example: tenant 42 moves to another region while a transaction here still writes it. If that transaction committed after
-// the move, the new owner would lack its rows. So the first write takes a shared advisory lock, which the move waits for
-// (`admit`, `look_up`), and a deferred trigger checks the ownership again at the commit (`at_commit`, `check_gates`).
+// Example: tenant 42 moves to another region while a transaction here still writes it. If that transaction committed after the move,
+// the new owner would lack its rows. So the fence checks twice:
 //
-// - A shard is a range of tenants, and a row of `meridian.shard`. It is open, frozen (only running writers go on) or
-//   closed.
-// - Its opening is the unique number of that row, its token the fencing token of its owner, and its lease the number of a
-//   sequence that holds the time until which it may be written.
-// - A gate is a transaction's note that it was admitted to a tenant or a shard.
-// - Each change of the shards raises the fence's version. Sequences, which no snapshot hides, hold the last version that
-//   shut out new writers (`narrowed`) or running ones (`revoked`), replaced an opening (`replaced`), or gave a shard
-//   another lease (`regrouped`).
+// 1. For each written row, the trigger's WHEN condition calls `admit`, which calls `look_up`. That refuses the write, or admits it: it
+//    takes a shared advisory lock, which a move waits for, and adds an entry (a gate) to the transaction's setting `meridian.gates`.
+// 2. At the commit, the deferred trigger `at_commit` checks that the gates are still valid. One comparison usually proves that
+//    (`IS_CALM`). Otherwise `check_gates` examines each gate.
 //
-// In the SQL, `held` is the text of the setting `meridian.gates`. An unclaimed key is a tenant of an adopted database that no
-// shard has taken yet. That has nothing to do with the claims of unique values, for which `admit_claim` exists.
+// A shard is a range of tenants, and a row of `meridian.shard`, which the agent (the process that manages the database) maintains:
+//
+// - `state` is open, frozen (only transactions that have already written it may go on) or closed.
+// - `opening` is a number that identifies the row, and is never reused.
+// - `token` is the owner's fencing token. A session may name the token that it expects in the setting `meridian.token`.
+// - `lease` is the number of the sequence that holds the end of the write lease, the time until which the shard may be written.
+//
+// Each change of these rows raises the fence's version, and a transaction remembers the version that it has read (`seen`). Its
+// snapshot may hide later changes, but never hides the value of a sequence. So four sequences hold the last version that shut out new
+// writers (`narrowed`), shut out running ones (`revoked`), replaced an opening (`replaced`), or gave a shard another lease sequence
+// (`regrouped`). A value above `seen` warns that the row which the transaction has read may be outdated.
+//
+// In the SQL, `held` is the text of `meridian.gates`. A row without an opening has unclaimed keys: tenants of a database that was
+// adopted with its data, which no shard has taken yet. Its `layout` is a number that rises whenever a shard takes some of them. This
+// has nothing to do with the claims that reserve unique values, for which `admit_claim` exists.
 
-/** A transaction locks this many tenants, then as many shards, and then the whole fence. */
+/** Limits the advisory locks of a transaction: it locks up to this many tenants, then as many whole shards, and then the whole fence. */
 const LOCKS_MAX = 20
 /** While `meridian.gates` is shorter than this, it has at most about `LOCKS_MAX` entries, so they need not be counted. */
 export const HELD_CHARACTERS_MAX = 200
 
 /**
- * The sequence `meridian.calm` holds the earliest end of a lease, minus this constant times the fence's version. So one
- * comparison shows that no lease has ended, and that no later version exists. The sequence is empty from before a change
- * until `meridian.admit` has been compiled again.
+ * The fence is calm for a transaction if no lease has ended, and the fence still has the version that the transaction has seen. The
+ * sequence `meridian.calm` holds the earliest end of any lease, minus this constant times the present version. So
+ * `calm + seen * CALM_STEP_MS > now` tests both at once: with an older version, the sum is more than a day too low. The sequence is
+ * empty from just before a change until `compile.ts` has generated `meridian.admit` for the new version.
  */
 export const CALM_STEP_MS = 100_000_000
 export const CALM = `pg_sequence_last_value('meridian.calm')`
 export const NOW_MS = `date_part('epoch', clock_timestamp()) * 1000`
 
-/** No lease has ended, and the fence still has the version of the first entry in `held`. */
+/** SQL: the fence is calm for the version in the first entry of `held`. An entry with a colon is from release 0.4.0, and never calm. */
 const IS_CALM = `${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%'`
 
 const REGROUPED = `pg_sequence_last_value('meridian.regrouped')`
@@ -54,12 +64,12 @@ const NEGATIVE = `
 /** The COLLATE clause that compares text tenants byte by byte. Empty for other types. */
 export const exactly = (type: KeyType): string => (type === 'text' ? ' collate "C"' : '')
 
-/** How the entry of `tenant` ends in `meridian.gates`. */
+/** SQL for the tag of a tenant: the text with which its entry in `meridian.gates` ends, such as `/42;`. */
 export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
   `concat('/', ${type === 'text' ? `encode(convert_to(${tenant}, 'UTF8'), 'hex')` : tenant}, ';')`
 
 /**
- * The checks that read `meridian.shard`.
+ * The functions that read `meridian.shard`: `look_up` for a write, and `check_gates` and `at_global_commit` for the commit.
  *
  * The setting `meridian.gates` has ` OPENING/LEASE/VERSION/TENANT;` for each lock of the transaction. It is one string,
  * because each row searches it, and `strpos` is fast. It ends with the transaction or its savepoint, as the locks do, and then
@@ -69,22 +79,23 @@ export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
  *     ` 7/3/12/*;`   every tenant of that shard
  *     ` 0/3/12/*;`   the whole fence. Each further lease gets such an entry too, so that the commit checks it
  *
- * `look_up` returns at once for a tenant that it has admitted, and in a migration. Otherwise its loop finds the row of the
- * tenant, and takes the first branch that fits:
+ * `look_up` returns at once in a migration, and for a tenant that the transaction is already admitted to. Otherwise it first takes a
+ * lock. Its loop reads the row of the tenant's shard, and takes the first branch that fits:
  *
- *  1. No row has the tenant: NOT_LEADER.
- *  2. The round before has locked this row: the loop ends. There is a second round only if the fence was narrowed meanwhile.
- *  3. No shard has claimed the keys, as after `adopt`: it locks their layout, and makes no entry.
- *  4. The string is short (see `LOCKS_MAX`): it locks the tenant. It does not wait for that lock: RANGE_FROZEN.
- *  5. The whole fence is locked already: it adds only an entry for a new lease.
- *  6. The shard is locked already: it adds nothing.
- *  7. There are fewer than twice `LOCKS_MAX` entries: it locks the shard.
- *  8. It locks the whole fence.
+ *  1. No row covers the tenant: the write is refused with NOT_LEADER, the error for a tenant that is not owned here.
+ *  2. The previous iteration has locked this very row: the loop ends. The loop repeats only if the sequences show that the row may
+ *     have changed between reading and locking it.
+ *  3. The row has unclaimed keys: it locks their layout, and makes no entry.
+ *  4. The transaction has few entries (see `LOCKS_MAX`): it locks the tenant. If that lock is not free at once: RANGE_FROZEN.
+ *  5. The transaction has locked the whole fence: it adds an entry only if the shard has a lease that no such entry names yet.
+ *  6. The transaction has locked the whole shard: it adds nothing.
+ *  7. The transaction has fewer than twice `LOCKS_MAX` entries: it locks the shard.
+ *  8. Otherwise it locks the whole fence.
  *
  * So a transaction that writes the tenants 1 to 100 of one shard takes branch 4 for the first 20, branch 7 for the next,
  * and branch 6 for the rest. For a tenant without an entry, `meridian.admitted` remembers the last one admitted.
  *
- * Under the lock it then judges the row, again by the first branch that fits:
+ * With the lock held, `look_up` then decides about the write, again by the first branch that fits:
  *
  *  1. Unclaimed keys pass, unless their row has changed since the snapshot of the transaction: TOKEN_MISMATCH.
  *  2. The session has named another token than the shard's: TOKEN_MISMATCH.
@@ -92,7 +103,14 @@ export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
  *  4. The shard is closed, has no lease, or may have been opened anew since the snapshot: NOT_LEADER.
  *  5. What is left is frozen, or may be. A transaction with an entry for the opening goes on; others get RANGE_FROZEN.
  *
- * Only the first entry makes it return true, so one trigger at the commit checks them all.
+ * `look_up` returns true only for the transaction's first entry. So the deferred trigger is queued once, and checks all entries.
+ *
+ * `check_gates` fails unless the lease of each entry still runs. It reads a shard's row again only if the sequences show a relevant
+ * change since the entry's version (`doubted`), and then also fails if that row is closed or gone.
+ *
+ * `at_global_commit` replaces `at_commit` on tables that can have global rows, which belong to no tenant. It also records a
+ * transaction that has written both kinds of rows, for statistics, and runs the checks for one that a proxy has routed here from
+ * another region (`check_visit`, `check_relocated`).
  */
 export const lookUpSql = (type: KeyType): string => `${ORIGIN_SQL}
 
@@ -225,7 +243,7 @@ begin
 end $$;`
 
 /**
- * The signatures of the functions that do the same as `meridian.admit`. `compile` gives them all the same body.
+ * The signatures of the functions that do the same as `meridian.admit`. `compile.ts` gives them all the same generated body.
  *
  * - `admit_claim` runs inside the trigger of claims, which has its own `search_path`. PostgreSQL would plan each expression of a
  *   shared function again whenever that path differs from the last call, so twice in each transaction.
@@ -237,7 +255,7 @@ export const admitCopies = (type: KeyType): string[] => [
   ...(type === 'bigint' ? ['admit_integer(tenant integer)'] : []),
 ]
 
-/** Makes the {@link admitCopies} call `meridian.admit`, which undoes `compile`. */
+/** Defines the {@link admitCopies} as plain calls of `meridian.admit`, which replaces any body that `compile.ts` has generated. */
 export const admitCopiesSql = (type: KeyType): string =>
   admitCopies(type)
     .map(
@@ -249,7 +267,13 @@ end $$;`,
     )
     .join('')
 
-/** The entry points of the fence. Release 0.4.0 has functions with these names, which stay in place while its agent may run. */
+/**
+ * The entry points of the fence. `admit` is the general version, which `compile.ts` later replaces with a faster one. `gauge` lets the
+ * agent and `open_token` read a shard's state. Its parameter is the column `meridian.shard.gate`, a number of the shard that is
+ * unrelated to the entries of `meridian.gates`.
+ *
+ * Release 0.4.0 has functions with the same names. So an upgrade runs this script only once no agent of that release can need them.
+ */
 export const entrancesSql = (type: KeyType): string => `
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql stable as $$
 begin

@@ -7,18 +7,19 @@ import { tenantLockSql } from './locks.ts'
 import type { FenceMirror } from './mirror.ts'
 import { CHECK_ORIGIN } from './origin-sql.ts'
 
-// Generates the fast path of the fence, the triggers that refuse writes to tenants that this database does not own. The
-// agent calls `compile` when the shards (the owned ranges of tenants) have been unchanged for a few seconds.
+// Generates the fast path of the fence, the triggers that refuse writes to tenants that this database does not own. For each written
+// row they call `meridian.admit`, whose general version queries the table of shards (the owned ranges of tenants). When the shards
+// have been unchanged for a few seconds, the agent (the process that manages the database) calls `compile` to replace that function.
 //
-// The generated function finds a tenant's shard by binary search, takes a shared advisory lock on the tenant and the
-// shard's number (its opening), and notes both in the setting `meridian.gates` for the check at the commit. The sequence
-// `meridian.calm` proves that the fence is unchanged and that no write lease has ended. All other cases go to
-// `meridian.look_up`.
+// The generated function finds the tenant's shard by binary search in constant arrays. It takes a shared advisory lock on the tenant
+// and the shard's unique number (its opening), and notes both in the setting `meridian.gates` for the check at the commit. It does
+// so only if one comparison with the sequence `meridian.calm` proves that the shards still have the compiled version, and that no
+// write lease (the time-limited right to write a shard) has ended. All other cases go to the general code, `meridian.look_up`.
 
 /** The most bounds in one array. PostgreSQL scans a text array linearly, and parses only the arrays that a session reaches. */
 const BOUNDS_MAX = { bigint: 2048, uuid: 1024, text: 64 }
 
-/** The tenants from `low` up to the next span. Null where no shard is open. */
+/** The tenants from `low` up to the next span. `lease` numbers a sequence. It and `opening` are null where no shard is open. */
 interface Span {
   readonly low: string
   readonly opening: string | null
@@ -26,8 +27,8 @@ interface Span {
 }
 
 /**
- * Writes the open shards into `meridian.admit` as constants, which spares writers a query. It is only a cache: it refuses
- * nobody, and counts only while the fence has this version.
+ * Writes the open shards into `meridian.admit` as constants, which spares writers a query. The constants are only a cache: they never
+ * cause a refusal, and are used only while the fence has this version, by transactions whose snapshot includes this compilation.
  */
 export async function compile(db: Database, { keyType, version }: FenceMirror): Promise<void> {
   const open = await rows<Span & { high: string | null }>(

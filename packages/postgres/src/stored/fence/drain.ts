@@ -15,9 +15,14 @@ import { overdue } from './writing-ms.ts'
 // region. Otherwise a running transaction could commit rows that the new owner never gets, or a proxy could return stale
 // rows.
 //
-// Writers hold shared advisory locks. They get a grace period, then their proxies are asked to roll them back, and then their
-// backends are terminated. Proxies hold read leases, short permissions to serve a shard, which are recalled by NOTIFY. Locks
-// and notifications identify a shard by a number, its opening. A proxy shows by advisory locks of its own which notification it
+// The agent (the process that manages the database) runs these steps through `fence.ts`:
+//
+// 1. Before the freeze, `giveNotice` lets the transactions finish that proxies are running.
+// 2. After it, `drain` waits for the remaining writers, which hold shared advisory locks. They get a grace period, then their proxies
+//    are asked to roll them back, and then their backends are terminated.
+// 3. `drain` then recalls the read leases, by NOTIFY. A read lease is a proxy's short permission to answer reads from a shard.
+//
+// Locks and notifications identify a shard by a number, its opening. A proxy shows by advisory locks of its own which notification it
 // has confirmed last (`PROXY_LOCKS`), and which shards it has stopped reading (`DRAINED_LOCKS`).
 
 export interface DrainOptions {
@@ -25,7 +30,7 @@ export interface DrainOptions {
   readonly graceMs?: number | undefined
   /** Proxies keep their read leases. Only for a freeze after which no other database may open the shard. */
   readonly keepsReaders?: boolean
-  /** Ends the wait with an error. The shards may be frozen, but are not drained. */
+  /** Aborts the wait with an error. The shards may then be frozen, although they still have writers. */
   readonly signal?: AbortSignal
   /** Writers that have used up their grace period before the freeze. */
   readonly spent?: readonly HeldLock[]
@@ -34,7 +39,7 @@ export interface DrainOptions {
 /** Proxies hold new transactions back once the cluster announces a freeze. Running ones get this long for their first write. */
 const NOTICE_MS = 100
 const GRACE_MS = 2_000
-/** Before a freeze, the proxies admit their held transactions whenever a writer has been awaited for this long. */
+/** Before a freeze: each time a writer has been awaited for this long, the proxies let their waiting transactions start. */
 const ROUND_MS = 400
 /** After the grace: how long a proxy gets to roll a transaction back. */
 const ABORT_MS = 1_000
@@ -44,9 +49,9 @@ const TERMINATIONS_MAX = 20
 const POLL_EVERY_MS_MAX = 25
 
 /**
- * Before a freeze, lets the transactions finish that proxies run in these open shards. The proxies hold new ones back, which
- * can be a deadlock. Example: a job updates a row, and writes an audit record on a second connection before it commits. So
- * while a writer stays open, the proxies are asked now and then to admit the held transactions.
+ * Before a freeze, lets the transactions finish that proxies run in these open shards. The proxies make new transactions wait, which
+ * can cause a deadlock. Example: a job updates a row, and writes an audit record on a second connection before it commits. So while
+ * a writer stays open, the proxies are asked now and then to let the waiting transactions start.
  *
  * @returns the writers that have been open for the whole grace period
  */
@@ -62,7 +67,8 @@ export async function giveNotice(
   if (shards.length === 0 || (await awaitLocks(db, readersOf(shards), NOTICE_MS, signal)).length === 0) return []
   const endMs = performance.now() + graceMs
   const first = await readWriters()
-  // `drain` ends overdue writers at once. A wait for them would make the caller abort each freeze.
+  // An overdue writer is abandoned or very old, and `drain` ends it at once. Waiting for it here would use up the caller's time, so
+  // that the caller would abort every freeze.
   if (signal !== undefined && (await overdue(db, first)).length > 0) return []
   let isLastRound = false
   for (let writers = first; writers.length > 0; writers = await readWriters()) {
@@ -82,8 +88,8 @@ export async function giveNotice(
 }
 
 /**
- * SQL to follow SELECT or PERFORM, which asks the proxies to confirm a new number `n`. Notifications arrive in order, so a proxy that confirms this number
- * or a higher one has received all earlier ones.
+ * SQL to follow SELECT or PERFORM, which asks the proxies to confirm a new number `n`. Notifications arrive in order, so a proxy that
+ * confirms this number or a higher one has received all earlier notifications.
  */
 const ASK_TO_CONFIRM = `n::integer, pg_notify('${READ_LEASE.channel}', 'confirm ' || n) from nextval('meridian.recalls') n`
 
@@ -96,13 +102,14 @@ export async function awaitProxies(db: Database, waitMs: number): Promise<void> 
   await db.query(waitSql(`not exists (${late})`, waitMs, `perform ${ASK_TO_CONFIRM}; commit;`))
 }
 
+/** Whether all prepared transactions of this database are Meridian's own. */
 const ONLY_MIXED_PREPARED = `select every(starts_with(gid, '${GID_PREFIX}')) from pg_prepared_xacts where database = current_database()`
 
 /**
  * Waits for the writers of shards that admit no new ones, and ends the read leases.
  *
- * @param staysOwner the shards reopen in this database, as after a restart. Meridian's own prepared transactions,
- *   which write global rows for another region, may then commit later. So the shards do not stay closed while it is unreachable.
+ * @param staysOwner the shards reopen in this database, as after a restart. Meridian's own prepared transactions, which write global
+ *   rows (rows without a tenant) for another region, are then not awaited. So the shards reopen even if that region is unreachable.
  * @returns how many sessions it had to end
  */
 export async function drain(
@@ -150,6 +157,7 @@ function locksOf(writers: readonly HeldLock[]): LockFilter {
   return (locks) => locks.filter((lock) => names.has(nameOf(lock)))
 }
 
+/** Waits for the writers, then has their proxies roll them back, then terminates the rest. Returns the number of terminated ones. */
 async function endWriters(
   db: Database,
   writers: readonly HeldLock[],

@@ -24,6 +24,9 @@ import { UPDATE_OF_SQL } from './update-of-sql.ts'
 //
 // The WHEN condition of each row trigger calls `meridian.admit` (`admit-sql.ts`), which refuses the write or locks the tenant.
 // If it returns true, the deferred trigger checks the ownership again at the commit.
+//
+// The agent is the process that manages a database, and keeps the fence's rows and leases current. A global table has rows that belong
+// to no tenant, and one region writes them. Shared and local tables are not replicated.
 
 export { BASE_LOCKS } from './locks.ts'
 
@@ -34,11 +37,12 @@ export { BASE_LOCKS } from './locks.ts'
  * that is never reused), a fencing token, and the number of a sequence `lease_N`. That sequence holds the end of the lease,
  * in milliseconds of the database's clock. It is unlogged, so a crash or a promotion closes every shard.
  *
- * Each change of rows raises the fence's version. An old snapshot hides the change, but hides neither a row's `xmax` nor a
- * sequence. So three sequences hold the last version that took something away: `narrowed` shut out new writers, `revoked`
- * shut out running ones, and `replaced` replaced an opening. A writer may rely on an outdated row until these pass the
- * version that it has read, so a split or a merge disturbs nobody. A fourth, `regrouped`, has the last version that gave a
- * shard another lease sequence. It matters only while some lease has ended.
+ * Each change of these rows raises the fence's version. An old snapshot hides the change, but hides neither a row's `xmax` nor a
+ * sequence. So three sequences hold the last version of each kind of change that matters to writers: `narrowed` for one that shut out
+ * new writers, `revoked` for one that shut out running writers, and `replaced` for one that replaced an opening. A writer may rely on
+ * an outdated row as long as they do not exceed the version that it has read, so a split or a merge of shards fails no transaction.
+ * A fourth, `regrouped`, has the last version that gave a shard another lease sequence. It matters only while some lease has ended.
+ * The sequence `calm` combines the version and the earliest end of a lease, so that the usual write needs only one comparison.
  *
  * A row without an id holds tenants that belong to no shard yet, in a database that was adopted with its data. They need no
  * lease. Whenever a shard takes some of them, these rows get the next `layout` number, and a freeze (the pause of new writes

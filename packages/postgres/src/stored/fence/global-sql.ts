@@ -12,10 +12,13 @@ import { IS_NOTING } from './migrating.ts'
 // write them. The fence (the triggers that refuse writes to tenants owned elsewhere) treats them as rows of the lowest
 // tenant. Its errors carry fields from which a proxy learns where it can run the transaction instead.
 //
-// A mixed write changes both global rows and a tenant. Away from the home it needs two-phase commit (`../mixed/`), so such
-// writes are counted. Its global rows are then tentative: they are written locally, and at the commit undone and sent to the
-// home. Gates are the entries of the setting `meridian.gates`, which lists what the fence has admitted a transaction to. A
-// proxy replays a transaction by rolling it back and running its statements again, and holds it by letting it wait.
+// A mixed write is a transaction that changes both global rows and a tenant. Away from the home it needs two-phase commit
+// (`../mixed/`), and its global rows are tentative: they are written locally, and at the commit undone and sent to the home. The home
+// counts its own mixed writes, because they would need that slower commit if their tenant moved away.
+//
+// Gates are the entries of the setting `meridian.gates`, which lists the tenants that the fence has let a transaction write. A proxy
+// replays a transaction by rolling it back and running its statements again, and holds it by letting it wait. The agent is the process
+// that manages the database, and a claim is a global row that reserves a unique value.
 
 /** A condition on `pg_locks` for Meridian's own advisory locks. */
 const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
@@ -36,8 +39,20 @@ export const GLOBAL_WRITES = {
 const SPLIT = 'Write them in two transactions, or move the tenant to the home.'
 
 /**
- * The fence of global rows: that of the lowest tenant. The setting `meridian.global` names the first global table that the
- * transaction has written, and `meridian.globals` has ` OID;` for each.
+ * The fence's functions for global rows, and its errors for refused tenants. `fence-sql.ts` includes this script.
+ *
+ * `admit_global` is the WHEN condition of the triggers. At a transaction's first global write, it either makes the transaction
+ * tentative, or checks that this database owns the lowest tenant. The setting `meridian.global` then names that first table, and
+ * `meridian.globals` has ` OID;` for each global table that the transaction has written.
+ *
+ * `refuse_tenant` chooses the error whenever the fence refuses a tenant. NOT_LEADER means that this database does not own the tenant,
+ * and `has_written` that the transaction already has a gate. The first case that fits decides:
+ *
+ * 1. The global rows are unavailable for a moment, and the transaction has to stay here: the proxy is asked to wait and replay it.
+ * 2. The transaction has written only global rows, and now needs another region's tenant: the proxy may replay it at that owner.
+ * 3. It mixes global rows and a tenant in a way that no replay can help: SQLSTATE 0A000, with the remedy.
+ * 4. It has already written another tenant: SQLSTATE 40001, without the field `column`, because it cannot just run elsewhere.
+ * 5. It has written nothing yet: SQLSTATE 40001, with the tenant in `column`, so that the proxy can run it at the tenant's owner.
  */
 export const globalSql = (type: KeyType): string => `${MIXED_ADMISSION_SQL}
 -- Transactions that wrote global rows and a tenant. The table has no key, so writers never block each other. The agent sums

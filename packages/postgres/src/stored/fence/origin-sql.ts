@@ -9,6 +9,7 @@ import { raiseSql } from '../refusals.ts'
 /** SQL: streams from this server skip the transactions that have a replication origin. */
 export const SKIPS_ORIGINS = `current_setting('server_version_num')::integer >= 160000`
 
+/** SQL: the current role may ask PostgreSQL whether the session has a replication origin. */
 const MAY_ASK = `has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute')`
 
 /**
@@ -25,6 +26,7 @@ export const CHECK_ORIGIN = `if has_function_privilege(session_user, 'pg_catalog
     end if;
   end if;`
 
+/** The functions that {@link CHECK_ORIGIN} calls. The agent's role, with which Meridian manages the database, owns them. */
 export const ORIGIN_SQL = `
 -- Whether this session has a replication origin, for a writer that may not ask. NULL if the agent's role may not either.
 create or replace function meridian.has_origin_as_agent() returns boolean language plpgsql

@@ -27,7 +27,15 @@ const HAS_CHILD_TABLES = `to_regproc('meridian.follow') is not null`
  * The script of these triggers' functions. A row that changes its tenant is a write to both tenants, so one database must own
  * them. In the SQL, `was` and `becomes` are the old and the new tenant, with NULL for a global row, and `part` is the table or
  * partition. The setting `meridian.changed` has the transaction's last admitted change, so that further such rows skip the
- * check.
+ * check. For a row whose tenant changes, the functions run in this order:
+ *
+ * 1. `will_change`, the WHEN condition of the BEFORE trigger, calls `admit_change`, which checks that both tenants are owned here.
+ * 2. `write_whole`, the BEFORE trigger, sends the first signal, and makes PostgreSQL write all TOAST values of the row anew.
+ * 3. `has_changed`, the WHEN condition of the AFTER trigger, checks the final tenants again, and sends the second signal.
+ * 4. `lead_children`, the AFTER trigger, passes the new tenant on to the rows of child tables.
+ *
+ * A global row to which any tenant may refer can get a tenant only if this database owns all tenants (`holds_all`). Otherwise rows in
+ * other regions could lose the row that they refer to. The agent, the process that manages the database, sums up the changes.
  */
 export const tenantChangeSql = (type: KeyType): string => {
   const home = `${quoteText(homeTenant(type))}::${type}`

@@ -11,8 +11,9 @@ import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 // (`try_cascade`), and so do the other owners if it could fail (`reference-check-sql.ts`). Then the agent beside
 // each database runs it for the tenants that it owns (`sweep`), and `swept` reports which tombstones it no longer needs.
 //
-// In the SQL, `graves` is a JSON array of tombstones. A trial runs the cascade in a subtransaction, and undoes it by raising
-// and catching the SQLSTATE MD010. It sets `meridian.admitted`, so that it may write a tenant that this database does not own.
+// In the SQL, `graves` is a JSON array of tombstones. A trial runs the cascade in a subtransaction, and undoes it by raising and
+// catching the SQLSTATE MD010. It sets `meridian.admitted`, which lets it pass the fence, the triggers that refuse writes to tenants
+// that this database does not own. The agent is the process that manages a database.
 
 /** SQLSTATE of a cascade whose statement succeeds, and leaves a referring row. */
 export const ROWS_KEPT = 'MD011'
@@ -26,7 +27,13 @@ const IS_CHECKED_FIRST = `not (fk.condeferrable and fk.confdeltype = 'a') and no
 
 /**
  * PL/pgSQL that fails as the cascade of `graves` would fail, and changes nothing. A row that refers to a deleted one with
- * NO ACTION is no obstacle if the cascade removes it, as when a user is both its owner and its editor.
+ * NO ACTION is no obstacle if the cascade removes it, as when a user is both its owner and its editor. For each tenant with
+ * referring rows, the code takes these steps:
+ *
+ * 1. It looks for an obstacle: a referring row whose foreign key is NO ACTION or RESTRICT.
+ * 2. If other keys have actions, and PostgreSQL would not check the obstacle first, it runs them as a trial, and looks again. The
+ *    trial also fails if it writes global rows (noted in `meridian.globals`) for a tenant that another database owns.
+ * 3. If an obstacle remains, it raises the SQLSTATE that PostgreSQL would raise.
  *
  * @param condition limits it to some of the rows `f` of `meridian.referrers`
  */
@@ -73,6 +80,11 @@ export function trialSql(type: KeyType, condition = 'true'): string {
 /**
  * Runs the actions of foreign keys for global rows that are gone. `graves` is a JSON array of rows of `meridian.tombstone`.
  * Rows of tables without a tenant column have the tenant NULL here.
+ *
+ * PostgreSQL cannot be asked to run an action for a row that is already gone, so these functions build the statements themselves.
+ * `references_to` reads the foreign keys from the catalog, and returns fragments of SQL. With these, `referrers` finds the tenants
+ * that still have referring rows, and `cascade` runs one DELETE or UPDATE for each foreign key. The codes of `action` are those of
+ * `pg_constraint.confdeltype`: c is CASCADE, n is SET NULL, and d is SET DEFAULT.
  */
 export const cascadeSql = (type: KeyType): string => `
 -- The cascades that the agent cannot finish. "shown" may leave the region; "whole" has the message of the application too.

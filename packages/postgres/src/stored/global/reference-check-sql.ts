@@ -38,7 +38,16 @@ const isGlobal = (table: string): string =>
 /** SQL for the referring table of the foreign key `fk`, and all its partitions. */
 const FAMILY = `(select fk.conrelid union select relid::oid from pg_partition_tree(fk.conrelid))`
 
-/** The script is idempotent. */
+/**
+ * The script is idempotent. A deferred trigger of the deleting transaction calls `check_at_owners`, which takes these steps:
+ *
+ * 1. It returns at once if this database owns all tenants, or if no foreign key could make the delete fail (`may_be_refused`).
+ * 2. It draws a ticket, locks it until the transaction ends, and inserts it into `meridian.checked_delete`.
+ * 3. It sends the keys to the agent, waits for the answer, and raises the error that the answer has, if any.
+ *
+ * From that lock and that row, `await_deleter` tells the agent how the transaction has ended. `guard_period` is a separate check for
+ * temporal foreign keys (PERIOD), which the triggers of `tombstone-sql.ts` call.
+ */
 export const REFERENCE_CHECK_SQL = `
 create sequence if not exists meridian.check_tickets as integer cycle;
 -- A transaction inserts the ticket of its check, so the row shows that its delete has committed. The agent deletes the row.

@@ -34,7 +34,14 @@ const FROM_CATALOG = `language plpgsql stable ${BY_INDEX} set enable_hashjoin = 
 
 /**
  * What the home does when a global row is deleted. It leaves a tombstone for each key that a foreign key can refer to.
- * Tombstones are global rows themselves, so they travel, move and are lost together with the delete.
+ * Tombstones are global rows themselves, so they travel, move and are lost together with the delete. The triggers fire in this order:
+ *
+ * 1. `begin_cascade`, just before PostgreSQL's foreign key actions, inserts the tombstones. It sets `meridian.rows`, which makes
+ *    another trigger (`skip-sql.ts`) skip the rows of tenants that other regions own.
+ * 2. `end_cascade`, just after these actions, restores the setting, and inserts a burial.
+ * 3. `at_burial`, at the commit, asks the other owners whether their cascades would fail, and tries them on the local replicas.
+ *
+ * `guard_keys` is a separate trigger for INSERT and UPDATE. It refuses to change or reuse a key that other regions may refer to.
  */
 export const TOMBSTONE_SQL = `
 create table if not exists meridian.tombstone (relation text collate "C", key jsonb, primary key (relation, key));
