@@ -21,7 +21,8 @@ import { OLD_PUBLICATIONS, OLD_TERM } from './upgrade/old-sql.ts'
 import { assertConverted } from './upgrade/old-state.ts'
 
 // Reads a database's replication state in one query: its slots, subscriptions and publications, and Meridian's own records.
-// Each agent polls its own database and those of the other regions, and plans its next steps from the results.
+// Each agent (the process that manages one database) polls its own database and those of the other regions, and plans its next steps
+// from the results. The fence is the list of the ranges of tenants (shards) that a database may write.
 //
 // Polls are frequent, so two parts are cached for each connection. Copies (the state of the rows of each range of tenants)
 // and filters (the ranges that each publication sends) are fetched only if their version is new. The digests of the tables
@@ -29,6 +30,7 @@ import { assertConverted } from './upgrade/old-state.ts'
 //
 // `state.ts` explains each field of the result, such as the marks (heartbeat rows) and the boots (runs of the server).
 
+/** SQL for the rows of a query as a JSON array. */
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
 /** The running order of `force-open`, with which an operator lets this database write without the cluster. */
@@ -68,8 +70,9 @@ const FINGERPRINT = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('
   .join(', ')})`
 
 /**
- * The digests of the tables and their columns. A transaction that has written gives no fingerprint: all its changes have one
- * xmin.
+ * The digests of the replicated tables and of their columns, by which regions compare their schemas. `columns` is {@link UNFENCED} if a
+ * table is gone or lacks Meridian's triggers, and leaves out new columns that are not replicated yet (`meridian.hidden`). A transaction
+ * that has written returns no fingerprint, because its further changes would have the same xmin, and go unnoticed.
  */
 const TABLE_DIGESTS = `json_build_object(
   'fingerprint', case when pg_current_xact_id_if_assigned() is null then fingerprint end,
@@ -90,6 +93,9 @@ const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn"
  * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the last version of the copies
  * and filters that the caller has. The needless upper bound on `version` makes PostgreSQL use its index. $2 is the caller's
  * fingerprint of the catalog: `form` has the digests of the tables only if that is outdated.
+ *
+ * `listed` has the replicated tables, `parts` adds their partitions, and `streamed` has the tables that each subscription must know.
+ * The parameters are SQL for the fields whose tables the schema of an earlier release lacks.
  */
 const stateSql = (forced: string, successors: string, roles = 'null', idsChecked = 'null'): string => `
 with recursive listed as (
@@ -189,6 +195,7 @@ async function statementFor(db: Database): Promise<typeof STATE> {
 
 const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
 
+/** The result of one poll, before it is merged with the cache. */
 interface Reading extends Overview {
   readonly fenceVersion: number
   /** The changed rows of `meridian.copy`. A document does not repeat its key range. */
@@ -275,7 +282,7 @@ export async function observeOwn(db: Database): Promise<DatabaseState> {
   return { ...(await observe(db)), fenceRows, open: openOf(fenceRows) }
 }
 
-/** As {@link observeOwn}. It saves a statement if the fence is as this connection has read it last, and otherwise costs one more. */
+/** Like {@link observeOwn}, for callers that expect an unchanged fence. It then needs one statement fewer, and otherwise one more. */
 export async function observeOwnAgain(db: Database): Promise<DatabaseState> {
   const [fence, { state, fenceVersion }] = [lastFence(db), await readState(db)]
   if (fence?.version !== fenceVersion) return observeOwn(db)

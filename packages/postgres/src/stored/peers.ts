@@ -56,8 +56,8 @@ export class Peer {
   }
 
   /**
-   * The peer's address, with the host that answered last first. libpq tries no other host after one that accepts and
-   * closes.
+   * The peer's address, with its hosts reordered so that the one that answered most recently comes first. The order matters, because
+   * libpq tries no further host after one that accepts a connection and then closes it.
    */
   get address(): DatabaseAddress {
     const { address } = this.#options
@@ -67,8 +67,8 @@ export class Peer {
   }
 
   /**
-   * The peer's emergency right to write, from `force-open`. It counts until its end, even if the peer has stopped
-   * answering.
+   * The order of `force-open`, with which an operator has let the peer write without the cluster. It is returned until its end, even
+   * if the peer has stopped answering.
    */
   get forced(): Forced | undefined {
     return this.#forced && this.#options.clock.nowMs() < this.#forced.untilMs ? this.#forced.order : undefined

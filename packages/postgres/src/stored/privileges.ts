@@ -58,7 +58,10 @@ export const listedName = (name: string): string => `regexp_replace(${name}, '_[
 const isIn = (name: string, ...lists: readonly string[]): string =>
   `${listedName(name)} = any('{${namesIn(...lists).join()}}')`
 
-/** A query for the objects whose privileges the current role can change. `type` is as in `pg_default_acl`. */
+/**
+ * A query for the objects of the schema whose privileges the current role can change. `type` is as in `pg_default_acl`, and `of_public`
+ * has the privileges that PUBLIC should have by the lists above.
+ */
 const OBJECTS = `select * from (
     select 'schema meridian', 'n', nspowner, nspacl, '{USAGE}'::text[] from pg_namespace where nspname = 'meridian'
     union all select case relkind when 'S' then 'sequence ' else 'table ' end || oid::regclass, case relkind when 'S' then 'S' else 'r' end,
@@ -72,6 +75,7 @@ const OBJECTS = `select * from (
       from pg_proc where pronamespace = 'meridian'::regnamespace
   ) objects (object, type, owner, acl, of_public) where pg_has_role(owner, 'usage')`
 
+/** A DO block that executes each statement that the given query returns. */
 const runEach = (statements: string): string =>
   `\ndo ${quoteText(`declare statement text; begin for statement in ${statements} loop execute statement; end loop; end`)};`
 

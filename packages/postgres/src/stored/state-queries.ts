@@ -21,11 +21,13 @@ import { oldPosition } from './upgrade/old-position.ts'
 
 // Pure functions over the polled state of a database, with which its agent plans replication and reports on it.
 //
-// A copy records what the database's rows of a range of tenants are: written here (an ownership, `leading` or `retired`),
-// replicated by a stream (a subscription), unchanging (`sealed`, `kept`), or given up (`void`). A position is a point in an
-// owner's writes, and a barrier is one at which it had stopped writing. A mark is a heartbeat row in a stream, and a boot is
-// one run of a server. The quarantine holds what a failover has lost, for an operator to review. A steady stream is the
-// permanent one between two databases, and a filter has the ranges that a publication sends.
+// - The agent is the process that manages a database, and a key identifies a tenant.
+// - A copy records what the database's rows of a range of keys are: written here (an ownership, which is `leading` or has ended as
+//   `retired`), replicated by a stream, unchanging (`sealed`, `kept`), or given up (`void`).
+// - A stream is a subscription, and the steady one is the permanent one between two databases. A filter has the ranges that a
+//   publication sends. A mark is a numbered heartbeat row in a stream.
+// - A position is a point in an owner's writes, and a barrier is one at which the owner had stopped writing.
+// - A boot is one run of a PostgreSQL server. The quarantine holds what a failover has lost, for an operator to review.
 
 export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
 
@@ -115,7 +117,10 @@ export function positionOf(state: Overview, copy: FilledCopy): Position {
   return { ...copy.position, n, wallMs, boot, lsn }
 }
 
-/** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */
+/**
+ * Whether the database that wrote a position still has the writes up to it. False if a restore has taken it back to an earlier point.
+ * Undefined if the given state cannot tell.
+ */
 export function hasInItsPast(
   writer: Overview,
   { boot, wallMs, lsn = 0 }: Pick<Position, 'boot' | 'wallMs' | 'lsn'>,
@@ -138,9 +143,13 @@ export const freezesOf = (state: Overview, stream: Stream): number =>
   markOf(state, stream.name)?.freezes ?? stream.freezes
 
 /**
- * Whether a stream has left nothing out. A promoted database may lack commits that the old primary has confirmed, and
- * PostgreSQL does not send them again. It also skips tables that the subscription does not know. And rows from before a
- * freeze fit no table that has changed since. `meridian.is_sound` decides the same at a mark.
+ * Whether a stream has left out nothing that its source has sent. `meridian.is_sound` is the counterpart in SQL. It is false if:
+ *
+ * - the stream has no mark, or has skipped transactions (a hole);
+ * - the source has other tables than the subscription knows, whose rows PostgreSQL skips, or a table's initial copy is unfinished;
+ * - this database has run a schema change that the source has not, while the source goes on writing rows of the old form;
+ * - this database was promoted (has a new timeline). It may then lack commits that the old primary has confirmed, and PostgreSQL does
+ *   not send them again.
  */
 export function isSound(state: Overview, name: string): boolean {
   const [stream, mark] = [streamOf(state, name), markOf(state, name)]

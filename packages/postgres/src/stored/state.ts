@@ -14,9 +14,12 @@ import type { ForcedOrder } from './fence/forced.ts'
 // move. Global rows belong to no tenant, and the home is the database that writes them. A tenant is set aside when its
 // replication is given up because of a row that cannot be applied. `force-open` lets a database write without the cluster.
 //
+// Start with `DatabaseState` at the end, which is the result of one poll. Its central part is `Copy`, which says for each range of keys
+// what the database's rows are. A `Position` says how far these rows have got, measured by the owner's heartbeat rows (`Mark`).
+//
 // LSNs are counts of bytes. LSNs, generations and epochs stay far below 2^53.
 
-/** A place in the writes of an ownership: the time in which one database owns some keys without a break. */
+/** A point in the writes of an ownership, which is a period in which one database owns some keys without a break. */
 export interface Position {
   /** The owner. */
   readonly node: NodeId
@@ -69,11 +72,12 @@ export interface HomeProgress {
 export type History = Readonly<Partial<Record<NodeId, Position>>>
 
 /**
- * The state of this database's rows in a key range. Copies do not overlap. A shard may have several, and several shards
- * one.
+ * What this database's rows in one key range are. Copies do not overlap, and their bounds need not match those of shards: a shard may
+ * consist of several copies, and one copy may span several shards.
  */
 export type Copy = VoidCopy | FilledCopy
 
+/** A copy whose rows are in use, or may be used again. */
 export type FilledCopy = StreamCopy | StillCopy | Ownership
 
 interface CopyBase extends KeyRange {
@@ -120,18 +124,19 @@ interface Filled extends CopyBase {
   /** The digest of the names of the tables that the copy has. While it has a stream, the stream's digest counts instead. */
   readonly tables: string
   /**
-   * Set if the rows are to be compared with the owner's. `difference` is what the last comparison has found, for people.
-   * With `since`, it is a doubt instead: a change by hand, noticed at that version. No comparison ends one that `lasts`.
+   * Set if the rows must be compared with the owner's. `difference` says for people what the last comparison has found. If `since` is
+   * set, `difference` describes a manual change instead, which was noticed at that version of the copies. `lasts` means that its
+   * cause is still there, so that even a successful comparison does not clear this field.
    */
   readonly unproven?: { readonly difference?: string; readonly since?: number; readonly lasts?: true } | undefined
 }
 
 /**
- * The guard admits the rows of `stream`, and no others.
+ * A copy that a subscription writes. The guard applies only the rows of `stream` to it.
  *
- * - `copying`: the first copy of a standby runs.
- * - `fetching`: an owner without rows copies them from a database in which they stand still.
- * - `following`: it is complete, and gets the owner's changes.
+ * - `copying`: this database is a standby, and the initial copy of the rows is running.
+ * - `fetching`: this database is the new owner but lacks the rows, and copies them from a database in which they no longer change.
+ * - `following`: the rows are complete, and get the owner's changes.
  */
 export interface StreamCopy extends Filled {
   readonly state: 'copying' | 'fetching' | 'following'
@@ -154,8 +159,8 @@ export interface StillCopy extends Filled {
 /**
  * The rows of an ownership of this database.
  *
- * - `leading`: it runs.
- * - `retired`: it has ended. The next owner may lack some of its transactions.
+ * - `leading`: this database is the owner now.
+ * - `retired`: the ownership has ended. The next owner may lack some of its transactions.
  */
 export interface Ownership extends Filled {
   readonly state: 'leading' | 'retired'
@@ -172,9 +177,9 @@ export interface Stream {
   readonly name: string
   readonly source: NodeId
   /**
-   * - `steady`: it brings all that the source writes and this database may hold. Each source has one.
-   * - `temporary`: it brings some ranges, until it hands them over to the steady one.
-   * - `fetch`: it brings rows that stand still.
+   * - `steady`: the permanent stream from a source, with all rows that the source writes and this database may store.
+   * - `temporary`: it brings some ranges, until it hands them over to the steady stream.
+   * - `fetch`: it copies rows that no longer change at the source, for a copy in the state `fetching`.
    */
   readonly kind: 'steady' | 'temporary' | 'fetch'
   /** The digest of the tables that the subscription knows. Empty while it is refreshed with new ones. */
@@ -252,7 +257,8 @@ export interface Successor extends Pick<Position, 'node' | 'boot' | 'wallMs' | '
  * - `unrecorded`: no agent has seen this start of the server.
  * - `started`: it may have been put back from a copy of its disk.
  * - `restored`: it has lost its slots, so it probably was restored.
- * - `behind`: another database has writes that this one made and has no more.
+ * - `behind`: another database has replicated writes of this one that this one no longer has.
+ * - `resumed`: the check is over, and the database may take writes.
  */
 export type Standing = 'unrecorded' | 'started' | 'restored' | 'behind' | 'resumed'
 

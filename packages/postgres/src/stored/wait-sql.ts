@@ -1,7 +1,8 @@
 import { quoteText } from '../db/quoting.ts'
 
 /**
- * SQL that polls a condition inside the server, which saves a round trip for each poll. It ends without an error after `ms`.
+ * A DO block that polls an SQL condition inside PostgreSQL, which saves a round trip for each poll. It ends when the condition is
+ * true, or after `ms`. A timeout raises no error, so a caller that needs to know must test the condition again.
  *
  * @param first PL/pgSQL statements that run before the wait
  */

@@ -21,10 +21,10 @@ import { versionsOf } from './versions-sql.ts'
 // rewrites all rows of a table at the owner, logical replication sends nothing, and a failover would bring the old values
 // back.
 //
-// So with each mark, a heartbeat row that a database sends several times a second, it compares its catalog with the last
-// check. A change puts the copies (replicated ranges of tenants) in doubt: they cannot take over until they have been
-// compared with the owner's rows. A breach is a lasting violation of what Meridian assumes, such as an unlogged table. A
-// stream is a subscription between two regions.
+// So each database compares its catalog with the last check whenever it sends a mark, a heartbeat row that goes to its subscribers
+// several times a second. A change puts copies (replicated ranges of tenants) in doubt: a standby cannot take over with such a copy
+// until its rows have been compared with the owner's. A breach is a lasting violation of what Meridian assumes, such as an unlogged
+// table, and causes a doubt for as long as it exists. A stream is a subscription between two regions.
 
 /**
  * Accepts the present state of the tables. A migration runs this last: it has changed every region alike, so causes no
@@ -45,6 +45,7 @@ const AGE_MIN = -100_000_000
 
 const SETTINGS = 'set search_path = pg_catalog, pg_temp set enable_seqscan = on set jit = off'
 
+/** SQL for the message about a breach of this assumption by the table `c`. */
 const breach = ({ message }: TableAssumption): string =>
   `case when c.oid is null then 'a listed table ' else format('the table %s ', ${shownName('c')}) end
      || format(${quoteText(message)}, c.oid::regclass)`
@@ -60,12 +61,20 @@ const CATALOG = `${versionsOf(
   ...['listed_table', 'stamp', 'seen'].map((name) => `meridian.${name}`),
 )} # (select count(*) from pg_subscription where subskiplsn <> '0/0')`
 
+/** SQL for the message about a change of this kind. `name` is SQL for the name of the changed object. */
 const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format(${quoteText(CHANGES[kind])}, ${name})`
 
 /**
- * The script of the check, which is idempotent. `look_for_changes` compares `table_states` with the states in `meridian.seen`,
- * and `change_of` judges each difference. A doubt is stored in the field `unproven` of this database's copies (`../state.ts`).
- * The mark of the same transaction carries it to the databases that replicate from this one.
+ * The script of the check, which is idempotent. The function that sends a mark calls `look_for_changes`, which takes these steps:
+ *
+ * 1. It returns at once if a cheap digest of the catalog is the same as at the last check that found nothing.
+ * 2. It looks for a breach (`lasting`).
+ * 3. It compares `table_states` with the states in `meridian.seen`, and stores the new ones. `change_of` judges each difference. If a
+ *    table has a new file, the age of its rows tells a rewrite from a harmless VACUUM FULL. A locked table is left to the next check.
+ * 4. It stores a doubt in the field `unproven` of this database's copies (`../state.ts`), and returns it. The mark of the same
+ *    transaction carries it to the databases that replicate from this one.
+ *
+ * `meridian.stamp` has the fingerprints of Meridian's publications, whose manual changes count too.
  */
 export const CHANGES_SQL = `
 -- The state of each table at the last check, or as a migration has left it. Two values of relation are placeholders:

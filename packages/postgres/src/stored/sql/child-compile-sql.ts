@@ -6,6 +6,9 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 // refers to. The generic trigger function, `meridian.follow_parent`, finds that key in the catalog and plans a query for
 // each row. In this file, a copy is a clone of that function with a static lookup for one table, and the guard is the
 // condition that the lookup still fits the schema.
+//
+// To compile a child is to write its copy, such as `follow_parent_3`. The installation and changes of the schema do that through the
+// statements at the end of this file. `child_branch` generates the static SQL, and `compile_children` stores it in the copies.
 
 /** Both keys of the advisory lock that serializes writing copies of `meridian.follow_parent`. */
 const COMPILE_LOCK = `${BASE_LOCKS - 6}, 1`
@@ -32,11 +35,12 @@ const SAME_NAMES = 'set search_path = pg_catalog, pg_temp set quote_all_identifi
 const WATCHES_CHILD = `'%1$s'::regclass is not null`
 
 /**
- * The static SQL of a copy. It returns the row if its tenant is right or can be filled in, and otherwise falls through.
+ * The static SQL of a copy. It returns the row if its tenant is right or can be filled in, and otherwise falls through to the generic
+ * code. `own` is the tenant that the row has, and `wanted` is that of its parent.
  *
- * For `format`, with the OID of the child, that of the parent, the guard, the tenant column, the `via` column, the lookup,
- * and whether the key has one column. `pg_relation_is_updatable` locks the parent for a moment, which makes the session
- * notice a change that was committed during its transaction.
+ * The arguments of `format` are: 1 the OID of the child, 2 that of the parent, 3 the guard, 4 the tenant column, 5 the `via` column,
+ * 6 the lookup, and 7 whether the key has one column. `pg_relation_is_updatable` locks the parent for a moment, which makes the
+ * session notice a change of the parent table that was committed during its transaction.
  */
 const BRANCH = `if root = '%1$s' then
     if tg_op = 'UPDATE' and %7$L and %3$s then
@@ -61,7 +65,7 @@ const quoted = (name: string): string => `concat('"', replace(${name}, '"', '""'
  * Gives each child a copy of `meridian.follow_parent` that begins with static SQL, which spares the usual row the catalog
  * and a plan. One function for all children would fill the memory: a session keeps it once for each trigger.
  *
- * The SQL is only a cache: it refuses no row, and counts only while the key exists and all that it names has the same name.
+ * The static SQL is only a cache. It refuses no row, and is used only while the foreign key exists and nothing in it has been renamed.
  *
  * The guard calls `names_of`, which is declared immutable, so it runs once for each plan. PostgreSQL plans again when a
  * table changes that a constant of the type `regclass` names. The result outlasts the transaction, so it must not come

@@ -5,11 +5,13 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 // in eu-west while replication from us-east has stalled, and would silently miss the new ones. So proxies poll the database for
 // the age of its copies (its replicated ranges of tenants), and read there only while that age is low.
 //
-// A mark is a heartbeat row in a stream, a subscription between two regions. The fence lists the ranges that this database
-// owns, each under a write lease. A purge deletes the rows of a copy that is no longer kept. A copy lease is a proxy's right to
-// read here for a short time. An echo is a timestamp of this database that a source has sent back in a mark. A receipt is an
-// LSN of a source up to which this database has applied all commits. The checks are the proxy's tests of all this before a
-// read, which an operator can switch off.
+// - A copy lease is a proxy's right to read in this database for a short time. A database is unread while no proxy has one.
+// - The checks are the proxy's tests of that right before a read. An operator can switch them off.
+// - A stream is a subscription to another region's database, its source. A mark is a heartbeat row in a stream.
+// - An echo is a timestamp of this database that a source has sent back in a mark. It shows how old the copy is.
+// - A receipt is an LSN of a source up to which this database has applied all commits.
+// - The fence lists the ranges (shards) that this database owns, each under a time-limited right to write, its write lease.
+// - A purge deletes the rows of a copy that is no longer kept. The agent, the process that manages the database, runs it.
 
 const AGE_MS = 2_000
 const POLL_LOCK = BASE_LOCKS + 22
@@ -53,14 +55,15 @@ export interface CopyStatus {
 }
 
 /**
- * A session without a tenant may read rows of any tenant. So it needs a copy lease: its database is complete, and no older
- * than `ageMs`. No clocks are compared. Each mark echoes the last timestamp that its sender has received from each
- * subscriber. So a subscriber has everything that the sender had committed when the subscriber's own clock showed that
- * timestamp.
+ * The constants and queries with which a proxy obtains copy leases. A session without a tenant may read rows of any tenant. So it needs
+ * such a lease, which says that its database has all tenants, and that no copy is older than `ageMs`.
  *
- * A proxy acknowledges a write in another database when its own database has applied it (has a receipt), or has no copy
- * lease, or after `ageMs`. A purge waits for `ageMs` after it has raised `purges`, so no poll promises rows that are being
- * deleted.
+ * The age is measured without comparing two clocks. Example: eu-west sends a mark at its own time T, and us-east echoes T in a later
+ * mark. Once eu-west has applied that mark, it has everything that us-east had committed at T. So its copy is no older than T.
+ *
+ * A client must be able to read its own write. So a proxy acknowledges a write in another database only when its own database has
+ * applied it (has a receipt), or is unread, or after `ageMs`. A purge first raises the counter `purges`, and then waits for `ageMs`, so
+ * no lease covers rows that are being deleted.
  */
 export const COPY_LEASE = {
   ageMs: AGE_MS,
@@ -87,14 +90,25 @@ export const COPY_LEASE = {
 } as const
 
 /**
- * SQL for whether the rows of `spans` that meet the condition cover all keys. Each spans the hex keys `a` to `b`, and `g` is
- * the end.
+ * SQL for whether the rows of `spans` that meet the condition cover all keys without a gap. Each row reaches from the key `a` to the key
+ * `b`, both in hex. The letter `g` sorts after all hex digits, and stands for a range without an upper bound.
  */
 const covers = (condition: string): string => `(
   select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
   from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where ${condition}) each)`
 
-/** See {@link COPY_LEASE}. The script is idempotent. */
+/**
+ * The database's side of {@link COPY_LEASE}. The script is idempotent. Proxies poll `watch_copy`, which takes these steps:
+ *
+ * 1. It reads the receipt and the echo of each source.
+ * 2. It gets the state from `coverage`, which tests whether the owned ranges and the copies together cover all tenants.
+ * 3. It computes `current_ms`, the time up to which the database has all commits: now for an owner of all tenants, and otherwise the
+ *    oldest echo.
+ * 4. It grants a lease if that time is recent. If the copy is too old, no lease runs, and a commit waits for this poll, it answers
+ *    `isUnread` instead. It then sets `copy_outdated_at`, so that no lease is granted until the copy has caught up with this moment.
+ *
+ * `find_tenant` is not about leases: it runs the queries with which a proxy looks up the tenant of a row.
+ */
 export const COPY_LEASE_SQL = `
 -- Only a new installation begins with the checks on. has_agent: an agent that waits before a purge has run here.
 create table if not exists meridian.read_checks (

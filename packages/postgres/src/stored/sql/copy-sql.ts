@@ -1,9 +1,11 @@
 import { KEY_BYTES_MAX } from '@meridian/topology'
 import { BASE_LOCKS } from '../fence/fence-sql.ts'
 
-// The table `meridian.copy` maps ranges of tenant keys to copies. A copy is a JSON document that says what this database's
-// rows of the range are: owned here, replicated by a certain subscription (stream), or outdated. The agent that manages the
-// database plans from what it has read, and must not overwrite what an apply worker has changed since.
+// Defines the table `meridian.copy`, which maps ranges of tenant keys to copies. A copy is a JSON document (`Copy` in `../state.ts`)
+// that says what this database's rows of the range are: owned here, replicated by a certain subscription (stream), or outdated.
+//
+// Both apply workers and the agent, the process that manages the database, change the table. The agent plans from what it has read
+// earlier, and must not overwrite a later change of a worker. So it writes through `put_copies`, which fails in that case.
 
 /** The first key of the advisory lock that serializes the changes of `meridian.copy`. */
 export const COPY_LOCK = BASE_LOCKS + 20

@@ -10,9 +10,12 @@ import { replicaWriteSql } from './replica-write-sql.ts'
 import { HAS_SOURCE_LIST, IS_SOURCE, isInSourceList, SOURCE_LIST_SQL } from './source-list-sql.ts'
 import { NOTE_RESTART, WORKER_RESTART_SQL } from './worker-restart-sql.ts'
 
-// The guard is a pair of replica triggers on each replicated table. It applies a tenant's rows only from the one
-// subscription (stream) that `meridian.copy` names for the tenant. Example: after a failover, the former owner comes back
-// and sends its last writes, which would overwrite the new owner's rows. The guard skips them.
+// Defines the guard, a pair of replica triggers on each replicated table. It applies a tenant's rows only from one subscription
+// (stream): the one that the table `meridian.copy` names for the tenant's range. Example: after a failover, the former owner comes
+// back and sends its last writes, which would overwrite the new owner's rows. The guard skips them.
+//
+// The triggers' WHEN condition is `meridian.skips`. If it is true, the trigger function returns NULL, which drops the change. The
+// agent is the process that manages the database, and `meridian postgres install` creates the triggers.
 
 /**
  * The advisory lock of one subscription. Its apply worker holds the lock in shared mode from a transaction's first row
@@ -85,6 +88,10 @@ ${replicaWriteSql(type)}${changedTenantSql(type)}`
 /** The names of the guard's triggers. PostgreSQL copies them to the partitions of their table. */
 export const GUARD_TRIGGERS = ['meridian_guard_write', 'meridian_guard_delete'] as const
 
+/**
+ * The statement for each of {@link GUARD_TRIGGERS}. `drop_row` skips like `skip`. If an update gives a row to a tenant that this stream
+ * may not write, it also deletes the old row.
+ */
 export function guardTriggerSql(table: ShardedTable): Record<(typeof GUARD_TRIGGERS)[number], string> {
   const isGlobal = table.column === NO_TENANT
   const tenant = (row: string): string => (isGlobal ? 'null' : `${row}.${quoteName(table.column)}`)

@@ -2,14 +2,17 @@ import { GLOBAL_WRITES } from '../fence/global-sql.ts'
 import { raiseSql } from '../refusals.ts'
 import { READERS_SQL } from './readers-sql.ts'
 
-// Global rows belong to no tenant. Only the home region writes them, and the other regions (readers) replicate them. So a
-// proxy routes a transaction that writes them to the home, and then waits for the readers. Otherwise a client could create
-// a user, and fail a foreign key to that user in its next transaction, in its own region.
+// The SQL that supports a proxy when it routes a write of global rows. These rows belong to no tenant. Only one database, the home,
+// writes them, and the others (readers) replicate them. So a proxy sends such a transaction to the home, and after the commit waits
+// for the readers (`readers-sql.ts`). Otherwise a client could create a user, and then fail a foreign key to it in its own region.
 //
-// `readers-sql.ts` has that wait. This file adds the check of a visit: a transaction that was routed to the home, although it
-// has named a tenant that another region may own. `meridian.copy` has the state of the home's rows of that tenant: `leading` if
-// it owns them, `following` if it replicates them, `retired` if it has owned them, and `sealed` if their replication has
-// stopped. A barrier means that the owner had stopped writing at that point, and a `refusal` that a row could not be applied.
+// This file adds `check_visit`, which a deferred trigger calls at the commit of a visit: a transaction that was routed to the home,
+// although it has named a tenant that another region may own. The function finds out from the transaction's table locks how it has used
+// tenant tables, and refuses uses that only the tenant's owner could serve correctly, such as SELECT FOR UPDATE.
+//
+// `meridian.copy` has the state of the home's rows of that tenant: `leading` if the home owns them, `following` if it replicates
+// them, `retired` if it has owned them, and `sealed` if their replication has stopped. A barrier means that the owner had stopped
+// writing at that point, and a `refusal` that a replicated row could not be applied.
 
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 

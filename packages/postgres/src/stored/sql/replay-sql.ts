@@ -7,15 +7,26 @@ import { HAS_GATE } from '../setting-values.ts'
 // constraints at the commit. The fence is Meridian's check that this database owns the tenants and has a running write
 // lease.
 
+/** The branches of a CASE that gives the lowest tenant of each key type. That tenant stands for the global rows, which have none. */
 const HOME_TENANTS = (['bigint', 'uuid', 'text'] as const)
   .map((type) => `when '${type}' then ${quoteText(homeTenant(type))}`)
   .join(' ')
 
 /**
- * What the script of lost transactions calls. The script is idempotent. The functions have the rights of their caller.
+ * The functions that the operator's script calls. They have the rights of their caller, and can be installed repeatedly.
  *
- * A lost transaction has the rows that its triggers and cascades wrote, so they must not run again. The replica mode
- * stops them. It also stops the fence, foreign keys and deferrable constraints, so these functions check them instead.
+ * A lost transaction includes the rows that its triggers and cascades wrote, so these must not run again. Replica mode
+ * (`session_replication_role`) stops them. It also stops the fence, foreign keys and deferrable constraints, so these functions
+ * check those instead.
+ *
+ * `replay` gets a table, an operation, and the tenants that will be written:
+ *
+ * 1. It fixes the settings under which the script's values are parsed, and enters replica mode if the role may.
+ * 2. It fails if a trigger, rule or foreign key action of the application would still fire.
+ * 3. In replica mode, it runs the fence for each tenant, and queues the checks at the commit by an insert into a temporary table.
+ *
+ * `replayed` is the deferred trigger of that table. For each foreign key and each deferrable unique or exclusion constraint that the
+ * operation can have broken, it builds and runs a query for a violating row. Where it can, it reads only the rows of these tenants.
  */
 export const REPLAY_SQL = `
 create or replace function meridian.replay(target regclass, operation text, tenants text[]) returns void language plpgsql as $$

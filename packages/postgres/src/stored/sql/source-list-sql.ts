@@ -6,10 +6,10 @@ import { HAS_NOTED_RESTART } from './worker-restart-sql.ts'
 // most of the guard's cost. So an apply worker keeps the list of the key ranges that its stream may write. The list only admits
 // rows: for any other key, the guard asks the table.
 //
-// An outdated list would let a former owner overwrite the rows of the new one. So a trigger stores the ID of each transaction that
-// changes the table in a sequence, which is cheap to read, and a list counts only while that value stays the same. A sequence
-// changes before the commit, so the worker makes a new list only once that transaction has ended. These transactions run one
-// after the other, under the lock of the table's versions, so all earlier ones have ended then too.
+// An outdated list would let a former owner overwrite the rows of the new one. So each transaction that changes the table stores its
+// ID in the sequence `meridian.copy_writer`, which is cheap to read, and a list is valid only while that value stays the same. The
+// sequence changes before the commit, so the worker makes a new list only once that transaction has ended. An advisory lock
+// (`COPY_LOCK`) serializes these transactions, so all earlier ones have ended by then too.
 
 /** A session setting with the bounds of the ranges: each start is followed by its end, unless it has none. */
 const LIST = 'meridian.source_list'

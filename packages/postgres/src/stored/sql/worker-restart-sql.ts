@@ -32,6 +32,11 @@ export const FORGET_RESTARTS = `if ${STAGE} is distinct from 'marked' then
       perform set_config('meridian.restart', 'marked', false);
     end if;`
 
+/**
+ * The table of restarts, and `note_restart`, which Meridian's replica triggers call inside an apply worker. In the worker's first
+ * transaction, the progress of the replication origin is still that from before the restart (700 in the example), and is stored as
+ * `from_lsn`. In the next transaction, it is the end of the first commit (900), and is stored as `to_lsn`.
+ */
 export const WORKER_RESTART_SQL = `
 -- The restarts of a subscription's apply worker since its last mark: see WorkerRestart in state.ts. to_lsn is null until
 -- the transaction after the worker's first, because a trigger cannot read the LSN of the commit that it applies.
