@@ -9,7 +9,8 @@ import type { Reported } from '../streams/positions.ts'
 import type { AgentRun } from './agent-run.ts'
 import { promotedWallMs } from './promotion-status.ts'
 
-// Builds the health report of an agent, the process that manages one database, from memory and without any query.
+// Builds the health report of an agent, the process that manages one database. `PostgresAgent` calls `statusOf` whenever it is
+// asked for its status. The report comes from what the agent has last read (`AgentRun`), without any query.
 //
 // A shard is an interval of tenants, and is "led here" if this database takes its writes. That needs a region lease,
 // the region's time-limited right to write. The node lease shows that the region counts this agent as alive.
@@ -60,7 +61,10 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     local.retentionSlot?.retainedBytes ?? 0,
     ...local.slots.map(({ retainedBytes }) => retainedBytes),
   )
-  /** Whether the shard's commits wait for the standby. `alone` records that the agent may have stopped that wait. */
+  /**
+   * Whether the shard's commits wait for the synchronous standby. `recorded` is the global tier's record of that, in which
+   * `alone` means that the agent may have stopped the wait. `copied` is 1 once the standby's initial copy is complete.
+   */
   const waitsForStandby = ({ replicas }: ShardPosition): boolean =>
     isSynchronous(local) &&
     recorded?.state !== 'alone' &&

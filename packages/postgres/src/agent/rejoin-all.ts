@@ -30,9 +30,12 @@ import { unsubscribe } from '../streams/steps/streams.ts'
 // application's tenants) from backups. The backups may end at different times. So for each key (tenant), the command keeps the
 // newest copy of its rows, gives the other copies up (`void`), and removes the old subscriptions.
 //
-// Each database's agent, the process that manages it, waits until the last step (`await-rejoin.ts`). So an interrupted command
-// finds the same rows again, and chooses the same copies. The home is the database that writes the global rows, which belong to
-// no tenant.
+// The command calls `RestoredDatabases` in this order: `read`, `lock`, `endPreparedTransactions`, `keepNewest` and `release`.
+// Each database's agent, the process that manages it, waits until `release` (see `await-rejoin.ts`). So a command that is run
+// again after an interruption finds the same rows, and chooses the same copies.
+//
+// A copy is a database's record of its rows of a key range, and its position says how many of the owner's writes those rows have.
+// The home is the database that writes the global rows, which belong to no tenant. A stream is a subscription with its slot.
 
 interface Member {
   readonly node: NodeId
@@ -67,7 +70,7 @@ function assertSameSchema(members: readonly Member[]): void {
   const forms = new Set(
     members.map(({ state: { schema, columns } }) => [schema.digest, schema.freezes, columns].join()),
   )
-  // An odd level means that a version is half applied.
+  // The level is twice the schema version, and one less while that version is half applied.
   if (forms.size === 1 && members.every(({ state }) => state.schema.level % 2 === 0)) return
   const versions = members.map(({ node, state }) => `${node} has version ${state.schema.version}`).join(', ')
   refuse(
@@ -83,7 +86,7 @@ export class RestoredDatabases {
   /** An earlier run has chosen the copies, and may have let agents begin. */
   readonly hasChosenCopies: boolean
   readonly #members: readonly Member[]
-  /** The members without those that have no rows and a running agent. */
+  /** The members that this command changes: all but those that a running agent already uses, which have no valid rows. */
   readonly #restored: readonly Member[]
   readonly #newest: readonly Source[]
 
@@ -169,8 +172,9 @@ export class RestoredDatabases {
       await durably(db, () => changeCopies(db, (now) => outdatedCopies(now, this.#newest)))
     }
     for (const { db, state } of this.#restored) {
-      // Clear what the backup has preserved: an emergency `force-open`, a pause of writes, and the positions of later owners.
-      // Then empty the fence, the list of ranges that this database may write.
+      // Clear what the backup has preserved: an emergency `force-open` (writes without a lease), a pause of writes, and the
+      // positions of the owners on which earlier deletions of rows relied (`meridian.successor`). Then empty the fence, the list
+      // of ranges that this database may write.
       await db.query(`${END_FORCED} ${END_PAUSE}; delete from meridian.successor`)
       const shards = (await readFenceRows(db)).map(({ shard }) => shard)
       if (shards.length > 0) await removeShards(db, shards)

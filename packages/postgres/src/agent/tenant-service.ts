@@ -37,7 +37,8 @@ import { unfinishedPromotion } from './promotion-status.ts'
 // one region, the home, may write global rows, so such a transaction would fail if the tenant moved elsewhere.
 //
 // The agent is the process that manages one database, and a keyspace is the set of tenants that it serves. A span is a range of
-// tenants. `session.forSteps` is one of the agent's connection pools.
+// tenants. `AgentRun` has the agent's parts for its present connection to the database, and `session.forSteps` is one of its
+// connection pools. The file also has `mixedWriteCounter`, the agent's background job that keeps the counts of mixed writes.
 
 /** Rethrows an error for a gRPC response. Any error but a `MeridianError` becomes UNAVAILABLE. */
 export function failed(error: unknown): never {
@@ -65,6 +66,8 @@ export function tenantService(current: () => AgentRun): Service {
       last = measured.catch(() => {})
       return { tenants: await measured.catch(failed) }
     },
+    // Describes the tables, and adds what the operator must know: `breaches` are messages about problems, such as a server out of
+    // connections or a failing cascade, and `forced` lists the known uses of the emergency command `force-open`.
     describeTables: async () => {
       const { session, breaches } = current()
       const tables = await session.forSteps.use(readTables).catch(failed)

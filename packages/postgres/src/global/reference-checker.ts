@@ -10,30 +10,30 @@ import { ARRIVAL_MS_MAX } from './owner-calls.ts'
 import { TransactionCheck } from './transaction-check.ts'
 import type { CheckOptions, Question, Refusal } from './transaction-check.ts'
 
-// Keeps the delete of a global row from leaving an orphan in another region.
+// Keeps the delete of a global row from leaving an orphan in another region. A global row belongs to no tenant: every region has
+// a copy, and only one database, the home, writes it. `ReferenceChecker` is a background job of the agent, the process that
+// manages a database. It receives the requests and limits how many run at once, and a `TransactionCheck` does steps 2 to 4.
 //
-// Example: the home deletes a user, while eu-west has a ticket by that user, or is just inserting one. The foreign key has no
-// ON DELETE action, so one of the two must fail, as in one PostgreSQL.
+// Example: the home deletes a user, while eu-west has an order by that user, or is just inserting one. The foreign key has no ON
+// DELETE action, so one of the two must fail, as in one PostgreSQL.
 //
-// 1. At its commit, the deleting transaction sends the deleted keys to its agent, and waits (`stored/global/mailbox-sql.ts`).
-// 2. In each other database that owns tenants, the agent begins a transaction, and deletes the rows from that copy. This
-//    waits for running inserts of referring rows, and makes later ones wait. Then it tries the actions of the foreign keys.
-// 3. If the ranges of the databases that accept cover all tenants, the deleting transaction may commit.
-// 4. Each of the agent's transactions commits when the home's delete arrives there, so the waiting inserts fail. If the
-//    deleting transaction rolls back, so do they.
+// 1. At its commit, the deleting transaction sends the deleted keys to its agent, and waits. This message is a question, and its
+//    id is a ticket. It arrives in packets, through a mailbox in the database (`stored/global/mailbox-sql.ts`).
+// 2. In each other database that owns tenants, the agent begins a transaction, and deletes the rows from that copy. This waits
+//    for running inserts of referring rows, and makes later ones wait. Then it tries the actions of the foreign keys.
+// 3. If the databases that accept the delete own all tenants between them, the deleting transaction may commit.
+// 4. Each of the agent's transactions commits when the home's delete arrives there by replication, so the waiting inserts fail.
+//    If the deleting transaction rolls back, so do the agent's transactions.
 //
-// A transaction asks each time that it runs its deferred triggers, as with SET CONSTRAINTS ALL IMMEDIATE.
-// Nothing is stored. If the agent or a link fails in step 4, the locks end early, and the sweeper reports any new orphan.
-//
-// A global row belongs to no tenant. Every region has a copy, and only one database, the home, writes it. The agent is the
-// process that manages a database, and the sweeper is its part that runs cascades (`sweeper.ts`). The keys that a transaction
-// sends are a question. It has a ticket as its id, and arrives in packets through a mailbox in the database.
+// A transaction asks each time that it runs its deferred triggers, as with SET CONSTRAINTS ALL IMMEDIATE. The agent stores
+// nothing. If it or a link fails in step 4, the locks end early, and the agent's job for cascades (`sweeper.ts`) reports any new
+// orphan.
 
 /** The limit for transactions with checked deletes. Each uses one connection to every database until it ends. */
 const TRANSACTIONS_MAX = 8
 /** How long a further transaction waits for one of them to end. */
 const TURN_MS = 3_000
-/** It waits up to this long while the agent is still working for one of them, as in a burst of short transactions. */
+/** The longest wait for a turn. It applies while some running check is still busy, as in a burst of short transactions. */
 const TURN_MS_MAX = 15_000
 /** The agent waits this long for the next packet, before it leaves the mailbox to its next heartbeat. */
 const NEXT_PACKET_MS = 50
@@ -78,6 +78,7 @@ export class ReferenceChecker {
     this.#options = options
   }
 
+  /** The agent calls `poll` whenever it sees that a question is waiting in the mailbox. */
   readonly watch: Watch = {
     name: 'the deletes of global rows',
     inputs: ['questions'],
@@ -91,6 +92,7 @@ export class ReferenceChecker {
       }),
   }
 
+  /** Empties the mailbox, and queues each complete question. Its text is the transaction ID, a space, and the deleted keys. */
   async #receive(db: Database, signal: AbortSignal): Promise<void> {
     const next = 'select ticket, is_last as "isLast", data from meridian.take_packet(null, $1) where ticket is not null'
     for (let waitMs = 0; ; waitMs = NEXT_PACKET_MS) {

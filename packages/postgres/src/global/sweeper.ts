@@ -11,7 +11,8 @@ import type { Failure, Stuck } from '../stored/global/stuck-cascades.ts'
 import type { Peer } from '../stored/peers.ts'
 import type { Session } from '../streams/session.ts'
 
-// Carries the ON DELETE actions of foreign keys across regions, which would otherwise leave orphaned rows.
+// Carries the ON DELETE actions of foreign keys across regions, which would otherwise leave orphaned rows. `Sweeper` is a pair of
+// background jobs (watches) of the agent, the process that manages a database. Its peers are the other regions' databases.
 //
 // Example: `users` is a global table, which every region has and only one, the home, writes. The home deletes a user, but
 // may not delete that user's memberships in tenants that eu-west owns. So it leaves a tombstone, a replicated row with the
@@ -80,7 +81,11 @@ export class Sweeper {
     }),
   ]
 
-  /** @param work runs for as long as there are tombstones, or it returns false */
+  /**
+   * Makes a background job that runs when the tombstones change.
+   *
+   * @param work returns false if something is left to do. It then runs again after a pause.
+   */
   #watchOf(name: string, work: (signal: AbortSignal) => Promise<boolean>): Watch {
     return {
       name,
@@ -101,6 +106,7 @@ export class Sweeper {
     }
   }
 
+  /** Runs the cascades of this database's tenants, and stores the lasting failures, which the status reports show. */
   async #sweep(): Promise<void> {
     const { session, clock } = this.#options
     const failures: Failure[] = []
@@ -122,6 +128,7 @@ export class Sweeper {
     this.#stuck = stuck
   }
 
+  /** At the home, removes each tombstone whose key no database refers to any more. The key can then be used again. */
   async #removeTombstones(signal: AbortSignal): Promise<void> {
     const { session, peers, clock } = this.#options
     let awaited: NodeId | undefined
@@ -155,7 +162,8 @@ export class Sweeper {
       for await (const tombstones of batches(db)) {
         const swept = await sweptByAll(db, tombstones)
         if (swept === NONE) continue
-        // A referring row may be on its way to a standby that takes over before the sweep arrives. So all are asked again.
+        // A referring row may still be on its way to a standby, which could take over before the cascade's delete follows. So all
+        // databases are asked again, each after it has received everything that was written up to now.
         const safe = await sweptByAll(db, swept, Number(await value(db, 'select meridian.now_ms()')))
         await db.query(REMOVE, [safe])
       }

@@ -16,12 +16,17 @@ import { checkDelete, deleteAfter, NOT_READY, ownedRanges } from './owner-calls.
 import type { DeletedKeys, HomePosition } from './owner-calls.ts'
 import { RowHolder } from './row-holder.ts'
 
-// Checks one transaction's deletes of global rows against the foreign keys in other regions. Example: a user is deleted at the
-// home, the database that writes global rows, while eu-west has a ticket by that user. The delete must then fail.
+// Checks one transaction's deletes of global rows against the foreign keys in other regions. Global rows belong to no tenant, and
+// only one database, the home, writes them. Example: the home deletes a user, while eu-west has an order by that user. The delete
+// must then fail. `ReferenceChecker`, in the agent that manages the database, creates a `TransactionCheck` for each such
+// transaction.
 //
-// The transaction sends the deleted keys to its database's agent (a question, identified by a ticket), and waits. The agent tries
-// the same delete in each other database (peer), in an open transaction called a holder. The holder's locks keep new references
-// out until the real delete arrives by replication, or is rolled back. `reference-checker.ts` has the whole protocol.
+// The transaction sends the deleted keys to the agent (a question, whose id is a ticket), and waits. The agent tries the same
+// delete in each other database (peer), in an open transaction called a holder. The holder's locks keep new references out until
+// the real delete arrives by replication, or is rolled back.
+//
+// A mixed transaction writes both a tenant and global rows. It can run at the tenant's owner, away from the home. Its changes of
+// global rows are then committed at the home, and come back by replication.
 
 /** A check is repeated for this long while some tenant has no owner that answers, as during a move. */
 const ATTEMPTS_MS = 3_000
@@ -73,7 +78,7 @@ export class TransactionCheck {
   readonly #holders = new Map<Peer | undefined, RowHolder>()
   /** The tickets of the accepted questions, oldest first. A rollback to a savepoint ends the latest ones. */
   readonly #accepted: number[] = []
-  // False for a mixed transaction, which runs at a tenant's owner and has its global rows committed at the home.
+  // Whether this database is the home. It is not for a mixed transaction that runs at another owner.
   #isAtHome = false
 
   constructor(options: CheckOptions) {
@@ -98,10 +103,12 @@ export class TransactionCheck {
   }
 
   /**
-   * Follows the deleting transaction, and returns whether it has committed an accepted delete.
+   * Answers the transaction's questions until it ends, and returns whether it has committed an accepted delete. Each round checks
+   * what has become of the latest accepted delete, releases its locks if it was rolled back, and answers the next question.
    *
-   * In synchronous mode, its commit ends only after the apply worker that waits for a holder has gone on. While a transaction
-   * at the home is still running, it locks the rows there, so a change that has arrived for them can only be its own commit.
+   * With a synchronous standby, waiting for the end of the commit would deadlock: the commit waits for the standby's apply
+   * worker, which waits for a holder's locks. So the arrival of a change at a holder (`hasArrived`) also counts as the commit.
+   * That is safe at the home, where the running transaction locks the rows, so that no other transaction can have changed them.
    */
   async #follow(questions: Question[]): Promise<boolean> {
     for (let hasArrived = false; ;) {
@@ -159,6 +166,8 @@ export class TransactionCheck {
   #accept({ ticket, keys }: Question): void {
     this.#accepted.push(ticket)
     if (this.#isAtHome) return
+    // The commit of a mixed transaction puts the deleted rows back here, until the home's delete arrives. So this database needs
+    // a holder too, which deletes them as soon as the transaction has committed.
     const holdHere = (db: Database): Promise<boolean> => deleteAfter(db, keys, ticket)
     this.#holderAt(undefined).add(ticket, holdHere).catch(this.#warn)
   }
@@ -181,7 +190,8 @@ export class TransactionCheck {
       try {
         await this.#holderAt(peer).add(ticket, async (db) => {
           ranges = await checkDelete(db, session.state.keyType, keys, home)
-          // A mixed transaction is about to delete the rows at the home itself, which then checks its references again.
+          // True keeps the locks. They are not kept at the home: a mixed transaction is about to delete the rows there itself,
+          // and that delete checks the references again.
           return ranges.length > 0 && node !== home.node
         })
         cover(ranges)
@@ -198,9 +208,9 @@ export class TransactionCheck {
   }
 
   /**
-   * Returns the home's present LSN, which the other databases must reach, so that no earlier change of the rows is still on its
-   * way. `ask_receipt` sends it to all subscribers, and each records it once it has applied everything before. `owns(null)` is
-   * true only at the home.
+   * Returns the home's present LSN. The other databases must reach it before they check, so that no earlier change of the rows is
+   * still on its way. `ask_receipt` sends that LSN to all subscribers, and each records it once it has applied everything before.
+   * `owns(null)` is true only at the home.
    */
   async #homePosition(): Promise<HomePosition | Undecided> {
     const { session, peers, at } = this.#options

@@ -12,22 +12,21 @@ import type { RestorePoint } from './store.ts'
 import { HAS_ROLLOUT, readTarget } from './target.ts'
 import type { RecoveryTarget } from './target.ts'
 
-// Creates a restore point: a recovery target for each database of a keyspace, at which they agree with each other. Without
-// it, eu-west could be restored with a membership whose user the home, restored to a moment earlier, lacks.
+// Implements `meridian restore-point create`. A restore point is a target for point-in-time recovery in each database of a
+// keyspace (one application's tenants, with a database in each region), at which the databases agree with each other. Without it,
+// eu-west could be restored with a membership whose user is missing in the database that writes the users, restored to a moment
+// earlier.
 //
 // 1. Proxies hold new transactions back, and running ones finish.
-// 2. The agents stop all writes, and each database receives the last rows of the others.
+// 2. The agents, which manage one database each, stop all writes, and each database receives the last rows of the others.
 // 3. Each database reads its target, and proves that the pause still holds. Then writes resume.
 //
-// The pause is that of a migration that changes nothing (see `schema/run/record.ts`). So the agents end it when this process
-// disconnects, whether after an error or a kill, or when it exceeds its limit.
-//
-// A keyspace is one application's tenants, with a database in each region. The home is the database that writes global rows, such
-// as users. An agent is the process that manages one database.
+// To pause writes, the command records a migration that changes nothing (see `schema/run/record.ts`). So, as for any migration,
+// the agents end the pause when it exceeds its limit, or when this process disconnects after an error or a kill.
 
 /**
- * The pause begins this long after a whole second. It must include a whole second and the round trips after that, so it then
- * lasts about one or two seconds, instead of anything up to a second more than the work takes.
+ * The pause begins this long after a full second of the clock. The target's time is a full second, so the pause must last until
+ * the next one has passed. With a fixed start it lasts about one or two seconds, and wastes little time waiting for that.
  */
 const BEGIN_AT_MS = 400
 
@@ -64,6 +63,7 @@ function refuse(cause: unknown): never {
   throw new MeridianError('UNAVAILABLE', `no restore point was created: ${messageOf(cause)}. ${advice}`, { cause })
 }
 
+/** Connects to all databases, locks schema changes out, checks that a pause can succeed, and then runs `work`. */
 async function whenReady<T>(options: PointOptions, work: (databases: Databases) => Promise<T>): Promise<T> {
   const { name, keyspace, signal } = options
   using databases = await Databases.open(options)
@@ -103,6 +103,7 @@ function assertAgreement({ members }: Databases): void {
       refuse(`shard ${copy.shard} is changing its owner`)
 }
 
+/** Does steps 1 to 3 within the limit of the pause, but does not end the pause. `awaited` is the reason that a timeout reports. */
 function targetsInPause(databases: Databases, id: string, interrupted: AbortSignal): Promise<RecoveryTarget[]> {
   const { clock, pauseMs, members } = databases
   const endMs = clock.nowMs() + pauseMs

@@ -13,11 +13,12 @@ import { awaitRunning } from './running.ts'
 // So the pause works in rounds. After a round in which any database had a writer left, the proxies of all databases let the
 // waiting transactions through. That also keeps one slow transaction from stopping all tenants.
 //
-// The pause is that of a migration, with its record in `meridian.migration` (see `schema/run/record.ts`).
+// `createPoint` (`create.ts`) calls this file. It pauses writes by recording a migration that changes nothing, in the table
+// `meridian.migration` (see `schema/run/record.ts`).
 
-/** How long a proxy gets to confirm that it has received a notification. One that is late can cause 40001, but no wrong point. */
+/** How long a proxy gets to confirm a notification. A late proxy can make a transaction fail with 40001, but cannot spoil the point. */
 const PROXY_MS_MAX = 1_000
-/** How long an open transaction gets for its first write. A longer wait would let every report prolong the pause. */
+/** How long the pause waits for an open transaction that has not written yet. Without a limit, every long read would prolong it. */
 const READERS_MS = 1_000
 /** The longest wait for open transactions in one statement. It must stay below the connection's statement timeout. */
 const WRITERS_MS_MAX = 20_000

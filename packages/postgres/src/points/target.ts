@@ -9,9 +9,11 @@ import { MIGRATION_PAUSES } from '../stored/sql/migration-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { waitSql } from '../stored/wait-sql.ts'
 
-// Reads one database's target for point-in-time recovery. A restore point is a set of such targets, taken while all writes are
-// paused, so that the restored databases agree. This file also proves that the pause has outlasted the target. If the home (the
-// database that writes global rows) resumed early, a new user could reach another database before that database's target.
+// Reads one database's target for point-in-time recovery. `createPoint` (`create.ts`) calls `readTarget` for each database while
+// all writes are paused, so that the restored databases agree. Together the targets are a restore point.
+//
+// This file also proves that the pause has outlasted the target. If the home (the database that writes global rows, such as
+// users) resumed early, a new user could reach another database before that database's target.
 //
 // A mark is a heartbeat row in logical replication (a stream), and a barrier is the mark after a database's last write. A
 // database withdraws its barrier, in all its streams, before it writes again. So unchanged barriers prove that no row was written
@@ -73,6 +75,8 @@ export async function readTarget(db: Database, member: Member, before: DatabaseS
   const paused = member.state
   const timeMs = (Math.floor(paused.nowMs / 1_000) + 1) * 1_000
   const hasPassed = `meridian.now_ms() > ${timeMs + 1}`
+  // The queries run in this order on one connection: check the pause, wait for the next full second, read the LSN and its WAL
+  // file, and check the pause and the state again.
   const [earlyObstacle, , lsn, [archive], lateObstacle, after] = await Promise.all([
     value<string>(db, OBSTACLE),
     db.query(waitSql(hasPassed, 2_000)),

@@ -18,21 +18,37 @@ import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
 import { spend } from './work-limit.ts'
 
-// Parses a statement and assembles its analysis, by which the proxy chooses a database or refuses it.
-// `Analyzer` calls `judge` once for each shape: an SQL text with placeholders for its literals.
+// Parses an SQL statement and describes what it can read, write and lock. The proxy uses this description, `StatementAnalysis`,
+// to choose the database that runs the statement, or to refuse it. `Analyzer` (`analyzer.ts`) calls `judge` when its cache lacks
+// the statement's shape: the SQL text with placeholders for its literals.
 //
-// Pins are the values that confine a statement to certain tenants; one that may reach any tenant is open. A tenant's
-// owner is the only database that may write it, which triggers (the fence) enforce. Others may have a copy. The home is
-// the database that writes the global tables.
+// Each tenant has one owner, the only database that may write its rows. Triggers, called the fence, enforce that. Other databases
+// may have a copy, a replica that can lag. Global tables belong to no tenant, and only one database, the home, writes them.
+//
+// The main result is the `Confinement`, which says whose rows the statement can reach (`reach`), and which of its literals or
+// parameters name those tenants (`pins`). A use is one mention of a table, and each use of a tenant table needs a pin. Examples:
+//
+// - `select * from orders where tenant_id = $1` is `pinned`: `$1` is the tenant.
+// - `select * from orders where id = $1` is `keyed`: `$1` is a unique key, whose tenant the proxy must look up.
+// - `select * from orders` is `open`: it may reach any tenant, and `why` has the reason.
+// - `select * from users`, on a global table, has the reach `none`.
+//
+// The catalog is the analyzer's snapshot of the schema. `Effects` collects what a statement does, including the views, functions
+// and triggers that it runs. `Findings` collects its uses of tenant tables, and the conditions on them.
 
 await loadModule()
 
-/** What holds for all statements of one shape. */
+/** The facts that hold for every statement of one shape, whatever its literals and parameters are. */
 export interface StatementAnalysis extends Confinement {
   /** The text without its literals and comments. Empty if they could not be told from the rest. */
   readonly shape: string
-  /** A narrower confinement, which holds in a session where its conditions and all `settingQueries` of its pins give a value. */
+  /**
+   * A narrower confinement that depends on the session, as for `where tenant_id = current_setting('app.tenant')::bigint`. The
+   * proxy may use it only after the queries in `conditions`, and the `settingQueries` of its pins, have each returned a row
+   * there.
+   */
   readonly bySettings?: (Confinement & Pick<StatementAnalysis, 'unproven' | 'needsLatest'>) | undefined
+  /** The kinds of tables that the statement uses in any way: tenant, global, shared or local. */
   readonly touches: ReadonlySet<TableKind>
   readonly writes: ReadonlySet<TableKind>
   /** The kinds of tables that the statement locks, by `FOR UPDATE` and the like. */
@@ -40,11 +56,11 @@ export interface StatementAnalysis extends Confinement {
   /** What ties the statement to one database, as a phrase that continues "This statement", such as `uses NOTIFY`. */
   readonly regional: string | undefined
   /**
-   * What the statement uses that databases do not share. `ids` counts only without a write: they are then for later
-   * use.
+   * The features that the statement uses and that each database has for itself, such as advisory locks. `ids` (a call of
+   * `nextval`) is listed only if the statement writes nothing, because the client then fetches the ids for a later statement.
    */
   readonly perDatabase: readonly PerDatabase[]
-  /** Further such uses, which only the database can rule out. Forecasts assume that it does. */
+  /** Further such features, each with a query by which the session can rule it out. Forecasts of refusals ignore them. */
   readonly possibleUses?: readonly PossibleUse[]
   /** A relation whose definition the statement changes, and whose name may also mean a temporary one. */
   readonly shadowableName?: string | undefined
@@ -61,7 +77,8 @@ export interface StatementAnalysis extends Confinement {
   /** An update assigns the tenant column, perhaps the value that it has. */
   readonly setsTenant: boolean
   /**
-   * The statement is open because it may do more than its text shows. It may also write and lock more than is listed.
+   * The statement may do more than its text shows, as through a function that the analyzer cannot follow. It is then open, and
+   * may also write and lock more than `writes` and `locks` list.
    */
   readonly isOpaque: boolean
   /** The parser could not read the statement. */
@@ -73,11 +90,11 @@ export interface StatementAnalysis extends Confinement {
   /** Why only the home can serve the statement, as in `uses the materialized view totals`. */
   readonly homeOnly?: string | undefined
   /**
-   * What the statement does that is not known to be safe on a copy. It then runs only at the owner of a tenant that it
-   * or its session names.
+   * Something that the statement does and that is not known to behave on a copy as it does at the owner. The statement then runs
+   * only at the owner of a tenant, which the statement or its session must name.
    */
   readonly unproven?: string | undefined
-  /** The statement's writes depend on the tenant rows that it finds, so a copy must have every earlier commit. */
+  /** The statement's writes depend on the rows that it reads, so it may run on a copy only if that has every earlier commit. */
   readonly needsLatest?: boolean
   /** The statement updates or deletes the global rows that it finds. */
   readonly searchesGlobal?: boolean
@@ -87,9 +104,9 @@ export interface StatementAnalysis extends Confinement {
   readonly insertsOneRow?: boolean
   /** The statement calls `meridian.owns`, which describes the database that runs it. */
   readonly callsOwns?: boolean
-  /** The conditions by which queries can find the statement's tenants, if its values do not name them. */
+  /** If the statement's values name no tenant: its conditions, from which the proxy builds queries (probes) that find them. */
   readonly probePlan?: ProbePlan | undefined
-  /** The tenant column of a COPY FROM STDIN to which a WHERE clause can be added. */
+  /** The tenant column of the target table, if the statement is a COPY FROM STDIN to which a WHERE clause can be added. */
   readonly copyTenant?: string | undefined
   /** The names of the local (unreplicated) tables that the statement uses, in lower case and without schema. */
   readonly localNames?: readonly string[]
@@ -106,9 +123,11 @@ export interface StatementAnalysis extends Confinement {
   readonly readsCursor?: boolean
 }
 
+/** Matches the shape of a text that is a single DO block. In a shape, the body is an empty string. */
 const ONLY_DO = /^\s*do\s*''(?:\s*language\s+plpgsql)?[\s;]*$/i
 const NO_KINDS: ReadonlySet<TableKind> = new Set()
 
+/** The analysis of a statement that cannot be parsed: it may reach any tenant. */
 export const unreadable = (shape: string, why: string): StatementAnalysis => ({
   shape,
   reach: 'open',
@@ -126,13 +145,17 @@ export const unreadable = (shape: string, why: string): StatementAnalysis => ({
 })
 
 /**
- * Returns why any expression in this database may reach any tenant, if so: a cast may read a tenant table, for example.
+ * Returns a reason if the schema lets even a plain expression reach any tenant, as when a user-defined cast reads a tenant table.
+ * Such a reason is called a doubt, and makes every statement with an expression open.
  */
 export const doubtOf = (catalog: Catalog): string | undefined => implicitEffectsOf(catalog).doubt
 
 const IMPLICIT_EFFECTS = new WeakMap<Catalog, Effects>()
 
-/** Returns the effects of the operators, casts and domains that any expression may run without naming them. */
+/**
+ * Returns the effects of the operators, casts and domains that any expression may run without naming them. An operator with a
+ * `spelling` is left out, because it runs only if the text contains that spelling.
+ */
 function implicitEffectsOf(catalog: Catalog): Effects {
   const known = IMPLICIT_EFFECTS.get(catalog)
   if (known !== undefined) return known
@@ -150,7 +173,7 @@ const perDatabaseOf = ({ perDatabase, writes }: Effects): PerDatabase[] =>
 
 type Facts = Omit<StatementAnalysis, keyof Confinement | 'shape' | 'setsTenant' | 'isOpaque'>
 
-/** Returns the part of an analysis that does not depend on the conditions of its statement. */
+/** Returns the fields of an analysis that follow from the effects alone, whatever the statement's WHERE conditions are. */
 export function factsOf(effects: Effects): Facts {
   const { touches, writes, locks, searches, ownerOnly, regional, unproven, hasUnknownName, changesSettings } = effects
   const onlyReads = touches.has('tenant') && !writes.has('tenant')
@@ -178,7 +201,11 @@ export function factsOf(effects: Effects): Facts {
   }
 }
 
-/** Adds the effects of code whose statements the analysis does not show, as that of DO and PREPARE. */
+/**
+ * Adds the effects of code that the parse tree does not cover, such as the body of a DO block, or the query of a PREPARE.
+ *
+ * @param sources the texts of that code, which are scanned for names instead of parsed. For PREPARE, it is the shape itself.
+ */
 export function withCode(
   analysis: StatementAnalysis,
   sources: readonly (string | undefined)[],
@@ -188,8 +215,10 @@ export function withCode(
   for (const source of sources) effects.follow({ source: source ?? null }, 'runs code')
   const code = factsOf(effects)
   const perDatabase = [...new Set([...analysis.perDatabase, ...code.perDatabase])]
-  // PREPARE alone runs nothing, and the walk has analyzed what an EXECUTE in the same text runs.
+  // For a fully analyzed statement and for PREPARE, only `perDatabase` is added. PREPARE alone runs nothing, and `judge` has
+  // already analyzed what an EXECUTE in the same text runs.
   if (!analysis.isOpaque || sources[0] === analysis.shape) return { ...analysis, perDatabase }
+  // A DO block is open by default. If its body can reach no tenant table, `bySettings` offers the narrower reach `none`.
   const usesNoTenant = ONLY_DO.test(analysis.shape) && (effects.doubt ?? doubtOf(catalog)) === undefined
   return {
     ...analysis,
@@ -224,7 +253,10 @@ const isTemporaryTableSql = (name: string): string =>
   `select relname from pg_catalog.pg_class where oid = pg_catalog.to_regclass(${quoteText(quoteName(name))})
    and relpersistence = 't' and relkind = 'r' and not (relhastriggers or relhasrules or relrowsecurity)`
 
-/** The result of a condition for a relation that does not exist. It holds for one statement only. */
+/**
+ * What a query in `conditions` returns if its relation does not exist. The proxy must not keep this answer for later statements,
+ * because any session may create the relation.
+ */
 export const MISSING_RELATION: string = '(missing relation)'
 
 /** Like {@link isTemporaryTableSql}, but also gives a row if the name means nothing, so that the database reports that. */
@@ -232,7 +264,7 @@ const isTemporaryOrMissingSql = (name: string): string =>
   `${isTemporaryTableSql(name)}
    union all select '${MISSING_RELATION}' where pg_catalog.to_regclass(${quoteText(quoteName(name))}) is null`
 
-/** Whether the statement's settings have the values of its session wherever it reads them. */
+/** Whether each `current_setting()` that names a tenant is sure to return the value that the session had before the statement. */
 function hasSessionSettings(
   { changesSettings, overriddenSettings }: Effects,
   found: Findings,
@@ -243,7 +275,17 @@ function hasSessionSettings(
   return !found.settingPins.values().some(({ setting }) => overriddenSettings.has(setting?.name?.toLowerCase() ?? ''))
 }
 
-/** Analyzes the statements of one shape. @param schemaDoubt the result of {@link doubtOf} for this catalog */
+/**
+ * Analyzes one shape, which may have several statements.
+ *
+ * 1. Parse the shape, and walk the tree, which fills `effects` and `found`.
+ * 2. Settle the targets: the table uses that must run at their owner, such as the table of an UPDATE.
+ * 3. Derive the confinement from the conditions. A doubt, which is a reason why the statement may reach tenants that its
+ *    conditions do not show, makes it open instead.
+ * 4. If that does not name the tenants directly, offer the proxy two other ways to find them: `bySettings` and `probePlan`.
+ *
+ * @param schemaDoubt the result of {@link doubtOf} for this catalog
+ */
 export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | undefined): StatementAnalysis {
   const { shape } = shaped
   const [effects, found] = [new Effects(catalog), new Findings()]
@@ -254,24 +296,27 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
     for (const [at, { stmt }] of statements.entries())
       if (stmt !== undefined) walk.statement(stmt, at === statements.length - 1)
   } catch {
-    // An exceeded limit of steps is no syntax error, so this throws it again.
+    // The error may be that the analysis has exceeded its work limit, which is no syntax error. `spend` then throws it again.
     spend(0)
     return unreadable(shape, 'has a syntax error, or is nested too deeply')
   }
   if (found.hasExpressions) effects.operators(shape)
+  // A stray column is a system column, such as `xmin`, whose table is unknown. It counts for each kind of table that is used.
   for (const name of found.strayColumns) for (const kind of effects.touches) effects.systemColumn(kind, name)
-  // This drops the table uses in triggers that the fence checks anyway. It returns true if a trigger may lock other tenants'
-  // rows.
+  // A trigger's uses of the written row's own tenant need no pin, because the fence checks that write. `removeFenced` drops them,
+  // and returns true if a trigger may lock other tenants' rows.
   if (found.removeFenced()) effects.locks.add('tenant')
-  // Targets are the table uses that must run at their owner. If some are unknown, the known ones cannot choose the database.
+  // An `unproven` statement must run at an owner even if it only reads. So if it has no target, every use becomes one.
   if (effects.unproven !== undefined && found.targets.size === 0)
     for (const use of found.uses.keys()) found.targets.add(use)
+  // If some targets are unknown, the known ones are not enough to choose the database.
   if (effects.hasHiddenTarget || found.strayColumns.size > 0) found.targets.clear()
-  // A doubt is a reason why the statement may reach tenants that its conditions do not show. Any doubt makes it open.
+  // A doubt comes from code that the statement runs, or from a table that the catalog lacks.
   const codeDoubt = effects.doubt ?? (found.hasExpressions ? schemaDoubt : undefined)
   const [unknownTable] = found.unknownTables
   const doubt = codeDoubt ?? (unknownTable && `names ${unknownTable}, which is temporary, new or missing`)
-  // An earlier statement of the same text may create a relation that is missing now.
+  // The session can remove the second kind of doubt: these queries ask it whether each unknown table is temporary, or missing.
+  // "Missing" proves nothing in a text of several statements, because an earlier one may create the relation.
   const conditions = [...found.unknownTables].map(/;\s*\S/.test(shape) ? isTemporaryTableSql : isTemporaryOrMissingSql)
   const confinement = found.confinement(doubt)
   // The statement is loose if it names no tenants, or names some only by the keys of rows, as in `WHERE id = 7`.
@@ -282,16 +327,17 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   const facts = factsOf(effects)
   const { unproven, needsLatest = false } = facts
   const { lockedUnknownTable: locked } = found
-  // A proxy puts SET LOCAL commands before a text that it runs again in another database. They do not count as statements. Each
-  // ends with a semicolon, so the split gives their number plus one.
+  // When the proxy repeats a text in another database, it puts SET LOCAL commands before it. Each ends with a semicolon, so the
+  // split gives their number plus one, and `isSingle` means that the client's own text is one statement.
   const isSingle = statements.length === replayPrefixOf(shape).split(';').length
-  // Any other command of the text or of its functions could drop the temporary relation, or change the search path.
+  // The proxy can check in advance that DDL affects only a temporary relation (`shadowedSql`), but only for a lone command. Any
+  // other command of the text or of its functions could drop that relation, or change the search path.
   const onlyChange = statements.length === 1 && effects.schemaChanges === 1 ? statements[0]?.stmt : undefined
   return {
     shape,
     ...confinement,
     ...facts,
-    // Unless the conditions hold, an unknown name may be a temporary view of a tenant table.
+    // Until the session has answered the `conditions`, an unknown name may be a temporary view of a tenant table.
     unproven: unproven ?? (locked && `locks rows of ${locked}, which is a temporary view, new or missing`),
     needsLatest: needsLatest || found.writesUnknownTable,
     bySettings: maySettingsConfine

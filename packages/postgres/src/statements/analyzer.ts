@@ -12,17 +12,20 @@ import { spend, withinSteps } from './work-limit.ts'
 // The entry point of the statement analyzer. Tenants live in different regions, so the proxy must know whose rows a
 // statement can reach before it picks a database: `select * from orders where tenant_id = 42` reaches only tenant 42.
 //
-// The analysis is cached by shape: the text with placeholders for its literals. Its pins say which literals
-// or parameters (slots) name the tenants. A statement that may reach any tenant is called open.
+// The proxy has an `Analyzer` for its snapshot of a database's schema (the catalog), and calls it before it routes a statement.
+// The analysis is cached by shape: the text with placeholders for its literals. So it has no values, but pins, which say which
+// literals or parameters (slots) name the tenants. A statement that may reach any tenant is called open.
 
 export interface AnalyzedText {
   /** The analysis of the shape. All short statements of one shape share this object while it is cached. */
   readonly analysis: StatementAnalysis
+  /** The values of this text's literals, to which the slots refer by index. Undefined stands for an unreadable value. */
   readonly literals: readonly (string | undefined)[]
 }
 
 /**
- * A longer text is folded (loses its repeated list items) before it is parsed. A longer shape is shown only in part.
+ * A longer text is folded before it is parsed: its repeated list items, such as the rows of a bulk INSERT, are removed. If the
+ * shape is still longer, the result has only its first `SHOWN_CHARS` characters.
  */
 const SHORT_CHARS_MAX = 16 * 1024
 /** The parse tree of a longer shape can take several hundred megabytes. The 65,535 parameters that PostgreSQL allows fit. */
@@ -30,7 +33,7 @@ const SHAPE_CHARS_MAX = 1024 * 1024
 const CACHE_BYTES = 8 * 2 ** 20
 /** The estimated memory of a cached analysis without its text, of each pin, and of each slot. */
 const [ANALYSIS_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
-/** The limit of `analyzeBriefly`, in the steps of `work-limit.ts`. A SELECT of 500 qualified columns fits. */
+/** The work limit of `analyzeBriefly`. A step is about one visited node of a parse tree. A SELECT of 500 qualified columns fits. */
 const BRIEF_STEPS_MAX = 12_000
 const PARSER_STEPS_PER_TOKEN = 2
 const SHOWN_CHARS = 200
@@ -55,6 +58,7 @@ export class Analyzer {
   readonly #catalog: Catalog
   /** Why any expression in this schema may reach any tenant, if so, as when a cast reads a tenant table. */
   readonly #schemaDoubt: string | undefined
+  /** Keywords of the parser that are ordinary names in this database, such as `system_user` on PostgreSQL 15. */
   readonly #keywordNames: readonly string[]
   readonly #cacheBytes: number
   readonly #cache = new Map<string, StatementAnalysis>()
@@ -72,8 +76,9 @@ export class Analyzer {
   }
 
   /**
-   * Returns the analysis of a text, and never throws. A text that cannot be parsed is open, and is judged by its words. A text of
-   * megabytes takes seconds, so a server must not analyze it in its main thread.
+   * Returns the analysis of a text, and never throws. A text that cannot be parsed is open, and its effects are estimated from
+   * the names and keywords in it (`judgeByWords`). A text of megabytes takes seconds, so a server must not analyze it in its main
+   * thread.
    *
    * @param sql one statement or several. A lone surrogate stands for a byte that could not be decoded.
    * @param hasStandardStrings the session's `standard_conforming_strings`
@@ -88,7 +93,7 @@ export class Analyzer {
     const { shape, literals } = shaped
     let analysis = this.#cache.get(shape)
     if (analysis === undefined) {
-      // The cache gets a copy, because a part of a string keeps all of it alive.
+      // The cache gets a clone of the shape, because in V8 a substring keeps the whole original text in memory.
       analysis = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
       if (HAS_PREPARE.test(shape) && analysis.isUnparsed !== true) analysis = withCode(analysis, [shape], this.#catalog)
       // The code of DO or `query_to_xml` is a literal, so its analysis holds for no other statement of the shape.
@@ -98,9 +103,9 @@ export class Analyzer {
     }
     if (folded === undefined) return { analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
-    // A probe plan (queries that find the statement's tenants) refers to the literals of the folded shape, where one row may
-    // stand for many. Likewise, one statement may stand for several, of which only the first finds a temporary table. So both are
-    // dropped.
+    // Two results do not survive folding. The probe plan (queries that find the statement's tenants) refers to the literals of
+    // the folded shape, where one row may stand for many. `shadowedSql` checks that DDL changes only a temporary table, but one
+    // folded statement may stand for several, of which only the first would find that table.
     return unfold({ ...analysis, probePlan: undefined, shadowedSql: undefined }, folded, sql, hasStandardStrings)
   }
 
@@ -109,7 +114,7 @@ export class Analyzer {
     return withinSteps(BRIEF_STEPS_MAX, () => this.analyze(sql, hasStandardStrings))
   }
 
-  /** Caches what another analyzer of the same catalog has found for a text of at most 16 KiB. */
+  /** Caches the analysis that a worker thread's analyzer of the same catalog has made for a text of at most 16 KiB. */
   adopt(analysis: StatementAnalysis): void {
     const { shape, isUnparsed } = analysis
     if (isUnparsed !== true && !hasCodeInLiterals(shape) && !this.#cache.has(shape)) this.#addToCache(analysis)
@@ -141,6 +146,8 @@ export class Analyzer {
     hasStandardStrings: boolean,
     charsMax: number,
   ): StatementAnalysis {
+    // Any literal may be code. If all literals can be read, each is analyzed as code. Otherwise the words of the whole text
+    // decide.
     const sources = new Set<string | undefined>()
     if (sql.length <= charsMax) scanLiterals(sql, hasStandardStrings, (value) => sources.add(value))
     if (sources.size > 0 && !sources.has(undefined)) return withCode(analysis, [...sources], this.#catalog)

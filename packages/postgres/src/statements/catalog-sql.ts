@@ -1,9 +1,13 @@
 import type { KeyType } from '../db/keys.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 
-// The query that reads what the statement analyzer must know of a database's schema, and the types of its JSON result.
-// The analyzer decides which tenants' rows a statement can reach, so beside columns and keys it needs all code that a
-// statement can set off: views, functions, triggers, policies, rules, operators and casts.
+// The query that reads what the statement analyzer must know of a database's schema, and the types of its JSON result. The
+// analyzer decides which tenants' rows a statement can reach, so beside columns and keys it needs all code that a statement can
+// set off: views, functions, triggers, policies, rules, operators and casts.
+//
+// The proxy polls the cheap `CATALOG_FINGERPRINT_SQL`, runs `CATALOG_SQL` when that has changed, and passes the result to
+// `parseCatalog` (`catalog.ts`). The query is assembled from one fragment for each field of the `Stored…` types below. A
+// `KeyType` is a type that a tenant id can have: bigint (for all integers), uuid or text.
 
 /** What a statement does to a table. Each write also reads. */
 export type Access = 'read' | 'insert' | 'update' | 'delete'
@@ -43,7 +47,7 @@ export interface StoredRoutine extends QualifiedName {
 
 export interface StoredColumn {
   readonly name: string
-  /** Set if equal values of the column are equal as values of this type. */
+  /** The key type as which the column's values can be compared. Null for other types, and if `=` may mean something else for it. */
   readonly type: KeyType | null
   /** The application has an = operator between this type and another, such as `uuid = text`. */
   readonly hasMixedEquality?: boolean
@@ -89,7 +93,10 @@ export interface StoredRelation extends QualifiedName {
 }
 
 export interface StoredCatalog {
-  /** The tables that Meridian manages, from `meridian.listed_table`, each with its tenant column. */
+  /**
+   * The tables that Meridian manages, from `meridian.listed_table`. `column` is the tenant column, empty for a global table, and
+   * null for a shared one. `via` is the foreign key column through which a child table takes its tenant from a parent row.
+   */
   readonly listed: readonly (QualifiedName & { readonly column: string | null; readonly via?: string })[]
   readonly relations: readonly StoredRelation[]
   readonly routines: readonly StoredRoutine[]
@@ -99,7 +106,10 @@ export interface StoredCatalog {
   readonly voidFunctions: readonly string[]
   /** Relations and functions of PostgreSQL and Meridian. */
   readonly builtIn: readonly { readonly schema: string; readonly names: readonly string[] }[]
-  /** Operators, casts and domain checks. Any expression may run one, unless it has a `spelling` that the text lacks. */
+  /**
+   * Operators, casts and domain checks, which any expression may run without naming them. The exception is an operator with a
+   * `spelling`, such as `<->`, which runs only if the statement's text contains that.
+   */
   readonly everywhere: readonly (Hook & {
     readonly spelling: string | null
     /** The name of the operator, of the domain, or of the target of the cast, in lower case. */
@@ -114,15 +124,19 @@ const PLAIN_EXTENSIONS = `'{btree_gin,btree_gist,citext,cube,earthdistance,fuzzy
   pg_buffercache,pg_prewarm,pg_stat_statements,pg_trgm,pg_uuidv7,pgcrypto,pgstattuple,plpgsql,seg,sslinfo,unaccent,uuid-ossp,vector}'`
 const OF_APPLICATION = `nspname !~ '^pg_(temp|toast)' and nspname not in ('information_schema', 'meridian')`
 
+/** SQL for the rows of a query as a JSON array of objects. */
 const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
+/** SQL for the names of a table's columns with these attribute numbers, in the same order. */
 const columnsAt = (table: string, numbers: string): string =>
   `array(select attname from unnest(${numbers}) with ordinality u (number, place)
          join pg_attribute on attrelid = ${table} and attnum = number order by place)`
+/** SQL for the name of the extension to which an object belongs, or NULL. */
 const extensionOf = (catalog: string, id: string): string =>
   `(select extname from pg_depend join pg_extension e on e.oid = refobjid
     where classid = '${catalog}'::regclass and objid = ${id} and deptype = 'e' limit 1)`
 /**
- * SQL for a text such as `public.f(), public.g()`, which calls each function of the application that an object uses.
+ * SQL for a text such as `public.f(), public.g()`, which calls each function of the application that an object depends on. This
+ * text serves as the object's `source`, so the analyzer can treat a trigger, a default or a cast like any other code.
  */
 const callsOf = (catalog: string, id: string): string =>
   `(select coalesce(string_agg(format('%I.%I()', nspname, proname), ', '), '')
@@ -142,9 +156,13 @@ const expressionCallsOf = (catalog: string, id: string, tree: string): string =>
 /** The operand types of the application's own = operators. */
 const OWN_EQUALITIES = `select array[oprleft, oprright] as operands from pg_operator o
   where oprname = '=' and oid >= ${FIRST_OID} and ${extensionOf('pg_operator', 'o.oid')} is null`
-/** SQL for the types that count as the same key type as that of a column. */
+/**
+ * SQL for the OIDs of a column's type and of all types of the same key type, such as int2, int4 and int8. `base` is the column's
+ * type, or the base type of its domain.
+ */
 const KEY_FAMILY = `(atttypid || case when base in ('text'::regtype, 'varchar'::regtype) then '{text,varchar}'
   when base = 'uuid'::regtype then '{uuid}' else '{int2,int4,int8}' end::regtype[]::oid[])`
+// The fragments from here to `INHERITORS` are subqueries of `RELATIONS`, in which `c` is the relation's row of `pg_class`.
 const COLUMNS = `
   select attname as name, attnotnull as "notNull", atttypid = 'timestamptz'::regtype as "isTimestamptz",
     exists (select from own_equality where operands && ${KEY_FAMILY}) as "hasMixedEquality",
@@ -167,6 +185,10 @@ const FOREIGN_KEYS = `
     convalidated as "isValid", case when confdeltype = 'c' then 'delete' when confdeltype in ('n', 'd') then 'update' end as "onDelete",
     case when confupdtype in ('c', 'n', 'd') then 'update' end as "onUpdate"
   from pg_constraint where conrelid = c.oid and contype = 'f'`
+/**
+ * The relation's triggers, policies, rules, defaults, domains and check constraints that run code, each with the accesses that
+ * fire it. The bits of `tgtype` are 4 for INSERT, 8 for DELETE, 16 for UPDATE and 32 for TRUNCATE, which counts as a delete.
+ */
 const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule", starts_with(name, 'the trigger ') as "isTrigger" from (
   select 'the trigger ' || tgname as name, ${expressionCallsOf('pg_trigger', 't.oid', 'tgqual')} as source,
       array_remove(array[case when tgtype & 4 > 0 then 'insert' end, case when tgtype & 40 > 0 then 'delete' end,
@@ -188,6 +210,7 @@ const POLICIES = `
 const INHERITORS = `
   select s.nspname as schema, h.relname as name from pg_inherits join pg_class h on h.oid = inhrelid
     join pg_namespace s on s.oid = h.relnamespace where inhparent = c.oid and c.relkind = 'r'`
+/** A subquery of `ROUTINES`: the parameters of one routine. */
 const PARAMETERS = `
   select proargnames[place] as name, coalesce(proargmodes[place], 'i') in ('i', 'b') as "isInput",
     case when id in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype) then 'bigint' when id = 'uuid'::regtype then 'uuid'
@@ -259,6 +282,7 @@ export const UNLISTED_CATALOG_SQL = catalogSql(`'[]'::json`)
 /** SQL that matches the application's relations. Temporary ones change all the time, and the analyzer ignores them. */
 const ofTable = (column: string): string =>
   `${column} in (select oid from pg_class where oid >= ${FIRST_OID} and relpersistence <> 't')`
+/** The catalog rows on which the analysis depends. Their count and the sum of their `xmin` make the fingerprint. */
 const VERSIONED = [
   `pg_class where ${ofTable('oid')}`,
   `pg_attribute where attrelid >= ${FIRST_OID} and attnum > 0 and ${ofTable('attrelid')}`,
@@ -277,7 +301,8 @@ const VERSIONED = [
 ]
 
 /**
- * Returns a fingerprint that changes whenever the result of {@link CATALOG_SQL} may. It is far cheaper. Read it first.
+ * Returns a fingerprint that changes whenever the result of {@link CATALOG_SQL} may, and is far cheaper. Read it before the
+ * catalog, so that a schema change between the two reads causes another reload instead of being missed.
  */
 export const CATALOG_FINGERPRINT_SQL = `select concat_ws(' ', ${VERSIONED.map(
   (rows) => `(select count(*) || ':' || coalesce(sum(xmin::text::int8), 0) from ${rows})`,

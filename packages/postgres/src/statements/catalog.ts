@@ -5,9 +5,12 @@ import { copiedTables } from '../db/tables-file.ts'
 import type { Tables } from '../db/tables-file.ts'
 import type { Access, Hook, StoredCatalog, StoredColumn, StoredRelation } from './catalog-sql.ts'
 
-// Turns the JSON of `CATALOG_SQL` into the statement analyzer's model of a schema. The analyzer decides which tenants a
-// statement can reach, so this file also derives which unique keys identify a tenant, and which foreign keys stay
-// within one.
+// Turns the JSON of `CATALOG_SQL` into the statement analyzer's model of a schema. The proxy calls `parseCatalog` whenever it has
+// read the schema anew. The analyzer decides which tenants a statement can reach, so this file also derives which unique keys
+// identify a tenant, and which foreign keys stay within one.
+//
+// Example: `lines.order_id` refers to `orders.id`, and both are tenant tables. Then `orders` is a parent of `lines`: a line has
+// the tenant of its order, so a condition that limits the orders to one tenant also limits the lines that are joined to them.
 
 /**
  * How a table's rows are distributed.
@@ -50,11 +53,12 @@ export interface Catalog {
   readonly routines: ReadonlyMap<string, readonly Routine[]>
   /** The names of the relations and functions of PostgreSQL and Meridian, by schema. */
   readonly builtIn: ReadonlyMap<string, ReadonlySet<string>>
-  /** The built-in functions that may run on a copy only if the allow-list has them. */
+  /** The built-in functions that are not immutable. They may run on a replica only if `allow-list.ts` says so. */
   readonly mutableFunctions: ReadonlySet<string>
   readonly voidFunctions: ReadonlySet<string>
   /** The names of the application's operators, casts and domains, including those that run no code of its own. */
   readonly ownOperators: ReadonlySet<string>
+  /** The operators, casts and domain checks that run code of the application, which an expression need not name. */
   readonly everywhere: StoredCatalog['everywhere']
 }
 
@@ -91,7 +95,7 @@ function identifyingPair(
 
 function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
   const column = listed?.column
-  // An unlisted table has no entry. In an entry, null and `NO_TENANT` stand in for the tenant column of the other two kinds.
+  // A local table has no entry. In place of a tenant column, a shared table has null, and a global table has `NO_TENANT`.
   const kind = column === undefined ? 'local' : column === null ? 'shared' : column === NO_TENANT ? 'global' : 'tenant'
   // A unique index covers neither the other partitions of a partition's table, nor the tables that inherit.
   const uniques = stored.root === stored.id && !stored.inheritors?.length ? stored.uniques : []
@@ -132,12 +136,18 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
 
   const keysToTenants = (table: Table): StoredRelation['foreignKeys'] =>
     table.stored.foreignKeys.filter(({ target }) => listed.get(target)?.column)
-  /** Returns the foreign key column by which a table's rows get their tenant. The proxy's role can only infer it. */
+  /**
+   * Returns the foreign key column through which a child table's rows get their tenant. Only planned tables state it (`via`). In
+   * an installed database it is inferred: the table has Meridian's trigger for that, and only one key to a tenant table.
+   */
   const viaOf = (table: Table): string | undefined => {
     const [only, other] = keysToTenants(table)
     return listed.get(table.stored.root)?.via ?? (table.stored.followsParent && !other ? only?.columns[0] : undefined)
   }
-  /** Whether the tenant column is NOT NULL. If `install` has yet to add it, that depends on the keys to the parent. */
+  /**
+   * Whether every row has a tenant, that is, the tenant column is NOT NULL. If `install` has yet to add that column, it will be
+   * NOT NULL if each foreign key on the way to a table that has the column is.
+   */
   const hasOnlyTenantRows = (table: Table | undefined, depth = 0): boolean => {
     if (table === undefined || depth > byId.size) return false
     const [present, via] = [table.columns.get(table.tenant ?? ''), viaOf(table) ?? '']
@@ -146,6 +156,7 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
     return table.columns.get(via)?.notNull === true && hasOnlyTenantRows(byId.get(key?.target ?? ''), depth + 1)
   }
 
+  // Link the tables: give each partition's hooks to its root, and record each foreign key as a cascade, as a parent, or both.
   for (const table of byId.values()) {
     const root = byId.get(table.stored.root)
     if (root !== table) root?.hooks.push(...table.stored.hooks)

@@ -1,5 +1,5 @@
-// Keeps a bulk statement from exhausting the proxy's memory: a parse tree takes about a hundred times the size of its
-// text.
+// Keeps a bulk statement from exhausting the proxy's memory: a parse tree takes about a hundred times the size of its text.
+// `Analyzer` uses this file for every text of more than 16 KiB.
 //
 // The analyzer, which finds the tenants that a statement reaches, parses its shape: the text with `1` and `''` for all
 // literals. A bulk shape repeats itself. `insert into orders values (1,''),(1,''),(1,'')` has the same analysis
@@ -44,12 +44,21 @@ interface List {
 
 const listOf = (kind: List['kind']): List => ({ kind, seen: new Map(), item: undefined })
 
-/** Finds the repeated items of a shape, and points their literals in `origins` to those of the first equal item. */
+/**
+ * Finds the repeated items of a shape in one pass over its tokens. Each depth of parentheses has at most one open list. A
+ * separator or a closing bracket ends the list's current item, which is a repetition if the list has had an item with the same
+ * text.
+ *
+ * @param starts the offset of each literal in the shape
+ * @param origins gets, for each literal of a repetition, the index of the matching literal in the first equal item
+ * @returns the spans of the shape to remove, in order
+ */
 function findRepetitions(shape: string, starts: readonly number[], origins: Int32Array): [number, number][] {
   const removed: [start: number, end: number][] = []
   const statements = listOf('statements')
   /** The list at each depth of parentheses. */
   const lists: (List | undefined)[] = []
+  // `literal` counts the literals so far, `last` is the previous token, and `command` the first token of the current statement.
   let [depth, literal, last, command] = [0, 0, '', '']
   const endItem = (list: List | undefined, end: number): void => {
     if (list?.item === undefined) return
@@ -104,7 +113,10 @@ function findRepetitions(shape: string, starts: readonly number[], origins: Int3
   return removed
 }
 
-/** Returns the folded shape of a text, or undefined where {@link scanLiterals} does. Its literals are left out: see {@link unfold}. */
+/**
+ * Returns the folded shape of a text, or undefined if a quote or comment in it cannot be read. The result has no values of
+ * literals: {@link unfold} later reads only those that the pins need.
+ */
 export function fold(sql: string, hasStandardStrings: boolean): Folded | undefined {
   const allStarts: number[] = []
   const whole = scanLiterals(sql, hasStandardStrings, (_, start) => allStarts.push(start))
@@ -113,6 +125,8 @@ export function fold(sql: string, hasStandardStrings: boolean): Folded | undefin
   const removed = findRepetitions(whole, allStarts, representatives)
   const starts: number[] = []
   let [shape, copied, literal] = ['', 0, 0]
+  // Copy the text between the removed spans. A kept literal gets the next index in the new shape. For a removed one,
+  // `representatives` so far has the index of an earlier, equal literal, whose new index it takes over.
   for (const [start, end] of [...removed, [whole.length, whole.length] as const]) {
     for (let at = allStarts[literal]; at !== undefined && at < end; at = allStarts[++literal])
       representatives[literal] =

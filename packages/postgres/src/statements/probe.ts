@@ -1,15 +1,17 @@
-// A database that lacks some tenants can still answer a statement to which their rows do not matter. For
-// `select * from projects p join checks c on c.project_id = p.id where p.owner_id = 7`, one query finds the projects of that
-// owner, and so the tenants. For `delete from members where user_id = 7`, each owner is asked which of its tenants have such
-// a row. These queries are probes.
+// Finds the tenants of a statement whose own values name none, by running small queries, called probes, before it. The proxy
+// creates a `Probing` for such an execution if its database lacks a current copy of all tenants. The statement can still run if
+// one database owns all the tenants that are found. A tenant's owner is the one database that may write it.
 //
-// This is a semi-join reduction. A probe reads one table, under conditions that each row must meet to affect the statement,
-// and its result narrows the tables that are joined to it. Global tables are read only where the statement will run, so
-// neither the lag of their other copies nor the transaction's own writes can hide a row. A use is one mention of a table.
+// For `select * from projects p join checks c on c.project_id = p.id where p.owner_id = 7`, one probe finds the projects of user
+// 7, and so the tenants. For `delete from members where user_id = 7`, each owner is asked which of its tenants have such a row.
 //
-// A tenant's owner is the one database that may write it. "Here" is the database that is to run the statement. Pins are the
-// statement's values that name tenants, and a look-up is a query for the tenant of a row with a given key. `Values` is a list of
-// a column's possible values, or undefined if they are not known.
+// This is a semi-join reduction. A probe reads one table, under conditions that each row must meet to affect the statement, and
+// its result narrows the tables that are joined to it. Global tables, which every database has, are read only where the statement
+// will run, so neither the lag of their other copies nor the transaction's own writes can hide a row.
+//
+// "Here" and "local" mean the database that is to run the statement. A use is one mention of a table in the statement, and its
+// filter is the tree of those conditions. Pins are the statement's values that name tenants, and a look-up is a query for the
+// tenant of a row with a given key. `Values` is a list of a column's possible values, or undefined if they are not known.
 
 import type { KeyRange } from '@meridian/topology'
 import { homeTenant, rangesCondition } from '../db/keys.ts'
@@ -35,6 +37,7 @@ export interface ProbedDatabases {
   readonly askHere: (queries: readonly string[]) => Promise<Results>
   /** Runs queries at each other owner, for the ranges that it owns. Undefined if no other region may be asked. */
   readonly askOthers: ((queriesFor: (ranges: readonly KeyRange[]) => string[]) => Promise<Results[]>) | undefined
+  /** Whether the database that is to run the statement owns all these tenants. */
   readonly areHere: (tenants: readonly string[]) => boolean
   /** Whether these tenants have one owner, to which the statement can go. */
   readonly canGoTo: (tenants: readonly string[]) => boolean
@@ -85,7 +88,13 @@ export class Probing implements Known {
     this.#tenantColumns = this.#uses.flatMap(({ tenant }, use) => (tenant ? { use, column: tenant.column } : []))
   }
 
-  /** Returns all tenants whose rows can affect the statement, or undefined if they cannot be listed. Call it once. */
+  /**
+   * Returns all tenants whose rows can affect the statement, or undefined if they cannot be listed. Call it once.
+   *
+   * The search starts from the tenants that the statement names. Each round passes what is known along the joins, and then runs
+   * the probes whose conditions have become narrower: the local ones if there are any, or else those that need the other owners.
+   * It ends when one database owns all tenants found, no new probe is left, or a limit is reached.
+   */
   async findTenants(): Promise<Values> {
     const { areHere, canGoTo, askOthers } = this.#databases
     if (this.#uses.length === 0) return undefined
@@ -152,8 +161,9 @@ export class Probing implements Known {
   }
 
   /**
-   * Returns the tenants of a write's keys, if one other owner has them. `delete from pings where check_id = 7` must go to the
-   * owner of that check even if it has no pings, because the transaction cannot leave afterwards.
+   * For a write or a lock: returns the tenants of the keys that it names, if another database owns them all. `delete from pings
+   * where check_id = 7` must go to the owner of check 7 even if that has no pings, because the transaction cannot move to another
+   * database after a write.
    */
   async #findDistantKeys(): Promise<Values> {
     const [{ writes, locks }, { askOthers, areHere, canGoTo }] = [this.#analyzed.analysis, this.#databases]
@@ -165,6 +175,7 @@ export class Probing implements Known {
     return !areHere(tenants) && canGoTo(tenants) ? tenants : undefined
   }
 
+  /** Has the database evaluate each expression such as `now() - $1`, so that all probes compare with the same time. */
   async #readTimes(): Promise<Map<Comparison, Values>> {
     const queries = new Map<Comparison, string>()
     for (const each of this.#uses.flatMap(({ filter }) => leavesOf(filter))) {
@@ -199,7 +210,7 @@ export class Probing implements Known {
     return tenants !== undefined && this.#databases.areHere(tenants)
   }
 
-  /** Chooses among two lists that each have all tenants of a use: the first that is local, or else the shorter. */
+  /** Chooses between two lists that each include all tenants of a use: the first that is owned here, or else the shorter. */
   #better(a: Values, b: Values): Values {
     if (a === undefined || b === undefined || a === b) return a ?? b
     return [a, b].find(this.#databases.areHere) ?? (b.length < a.length ? b : a)
@@ -218,13 +229,16 @@ export class Probing implements Known {
     }
   }
 
+  /** The tenants to which a filter limits its use without a query. An OR needs a list for each branch, and an AND for any one. */
   #tenantsBy(filter: Filter, use: PlannedUse): Values {
     if ('parts' in filter) {
       const lists = filter.parts.map((part) => this.#tenantsBy(part, use))
       return filter.kind === 'or' ? unionOf(lists) : lists.reduce((a, b) => this.#better(a, b), undefined)
     }
+    // `$1 is null` is false for every row if the parameter has a value, so that branch adds no tenant.
     if (filter.kind === 'null-parameter') return this.mayBeNull(filter.parameter) ? undefined : []
     const tenant = filter.column === use.tenant?.column ? use.tenant : undefined
+    // Rows whose tenant column is NULL are global, and are routed as rows of the lowest tenant, `homeTenant`.
     if (filter.kind === 'is') return tenant && filter.value === 'null' ? [homeTenant(tenant.type)] : undefined
     const values = filter.kind === 'join' ? this.joinedFrom(filter.source) : this.comparedIn(filter)
     const isEquality = filter.kind === 'join' || (filter.operator === '=' && !filter.ofColumn && !filter.ofValue)
@@ -235,6 +249,7 @@ export class Probing implements Known {
   #nextQueries(): Query[] {
     const wanted = new Map(this.#tenantColumns.map((column) => [idOf(column), column]))
     const queries: Query[] = []
+    // `wanted` grows during the loop: a column's probe needs the values of the columns that its table is joined to.
     for (const [id, target] of wanted) {
       const use = this.#uses[target.use]
       if (use === undefined || use.isInserted) continue
@@ -250,6 +265,7 @@ export class Probing implements Known {
     return queries
   }
 
+  /** Runs probes here and, if `askOthers` is given, at each other owner for its own ranges. Records the union of the results. */
   async #run(queries: readonly Query[], askOthers: ProbedDatabases['askOthers']): Promise<void> {
     const remote = await askOthers?.((ranges) =>
       queries.map((query) => {

@@ -1,6 +1,10 @@
-// Two tests on a statement's parse tree, by which the proxy knows something about the result in advance. `insertsGlobalRow` finds
-// statements such as `INSERT INTO users VALUES (...)`, which only the home, the database that writes global tables, can accept.
-// `isRepeatable` finds statements that give the same result in any database with the same rows, unlike `SELECT now()`.
+// Two tests on a statement's parse tree, whose results `judge` (`analysis.ts`) stores in the statement's analysis for the proxy.
+//
+// - `insertsGlobalRow` finds statements such as `INSERT INTO users VALUES (...)`, where `users` is a global table: one that
+//   belongs to no tenant, and that only one database, the home, writes. No other database could accept such a statement.
+// - `isRepeatable` finds statements that give the same result in any database with the same rows, unlike `SELECT now()`. The
+//   proxy needs that when it repeats a transaction in another database and gets other results: if all statements are repeatable,
+//   only a concurrent write can be the cause, and a retry can succeed.
 
 import type { Node, RawStmt, SelectStmt } from 'libpg-query'
 import { SYSTEM_COLUMNS } from './allow-list.ts'
@@ -39,6 +43,7 @@ export function isRepeatable(statements: readonly RawStmt[], catalog: Catalog): 
   return true
 }
 
+/** Whether this node alone can make the result differ between two runs on the same rows. */
 function mayVary(node: Node, { tables, routines, mutableFunctions, voidFunctions }: Catalog): boolean {
   if ('FuncCall' in node) {
     const name = namesOf(node.FuncCall.funcname).at(-1) ?? ''
@@ -48,6 +53,7 @@ function mayVary(node: Node, { tables, routines, mutableFunctions, voidFunctions
   if ('RangeVar' in node)
     return tables.get(node.RangeVar.relname ?? '')?.every(({ kind }) => kind === 'tenant' || kind === 'global') !== true
   if ('ColumnRef' in node) return SYSTEM_COLUMNS.has(namesOf(node.ColumnRef.fields).at(-1) ?? '')
+  // Without ORDER BY, the order of the scan decides which rows LIMIT, OFFSET and DISTINCT ON keep.
   const { limitCount, limitOffset, distinctClause, sortClause } = node as SelectStmt
   if ((limitCount ?? limitOffset ?? distinctClause) !== undefined && sortClause === undefined) return true
   return Object.keys(node).some(

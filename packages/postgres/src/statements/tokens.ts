@@ -1,5 +1,4 @@
-// A small SQL tokenizer. It finds SET, COMMIT and the like in a client's text without the cost of a full
-// parse.
+// A small SQL tokenizer. The proxy uses it to find SET, COMMIT and the like in a client's text without the cost of a full parse.
 
 export interface SqlToken {
   /**

@@ -7,9 +7,12 @@ import type { Slot } from './constants.ts'
 import type { Pin } from './pins.ts'
 import type { Comparison } from './predicates.ts'
 
-// Reads the tenants of one execution of a statement, so that the proxy can route it. The cached analysis has only pins,
-// which say in which literals or Bind parameters (slots), or in which setting, the tenants are. This file decodes those
-// values, in text or binary format. If one is uncertain, the execution counts as open: it may reach any tenant.
+// Reads the tenants of one execution of a statement. The proxy calls `namedBy` before it routes the statement.
+//
+// The analysis of a statement is cached without its values. It has only pins, which say where the tenants are: in certain
+// literals or Bind parameters (slots), or in a setting. For `where tenant_id = $1`, the pin has the slot `$1`, and this file
+// decodes that parameter, in text or binary format. For `where id = $1`, the pin is a unique key, and the result is a look-up: a
+// query for the tenant of that row. If a value is uncertain, the execution counts as open: it may reach any tenant.
 
 /** A parameter of a Bind message. */
 export interface Bound {
@@ -36,6 +39,7 @@ const OIDS: Record<KeyType, readonly number[]> = {
   uuid: [2950, 2951],
   text: [25, 1043, 1009, 1015],
 }
+/** The OIDs by which a client leaves a parameter's type to PostgreSQL: unspecified, and `unknown`. */
 const UNTYPED = new Set([0, 705])
 const NUMERIC = 1700
 /** Reading more values than this would hold up other sessions, so such a statement counts as open. */
@@ -57,7 +61,8 @@ function binary(bytes: Buffer, type: KeyType, mayBeFloat: boolean): Value {
   if (type === 'uuid') return bytes.length === UUID_BYTES ? bytes.toString('hex') : undefined
   if (bytes.length === 2) return String(bytes.readInt16BE())
   if (bytes.length !== 4 && bytes.length !== 8) return undefined
-  // A float with a fraction would equal no row at all.
+  // The bytes may be a float. If they read as a whole number, the value is ambiguous. A float with a fraction would equal no row
+  // at all, so reading it as an integer does no harm.
   const float = bytes.length === 4 ? bytes.readFloatBE() : bytes.readDoubleBE()
   if (mayBeFloat && float !== 0 && Number.isInteger(float)) return undefined
   return String(bytes.length === 4 ? bytes.readInt32BE() : bytes.readBigInt64BE())
@@ -88,6 +93,13 @@ function textArray(text: Value): Value[] {
   })
 }
 
+/**
+ * Decodes one Bind parameter, which may be an array. The result is `[undefined]` unless it is certain how PostgreSQL reads it.
+ *
+ * The slot's flags name the risks. `isRepeated`: PostgreSQL may have inferred the parameter's type from another occurrence.
+ * `needsOwnType`: with a type other than the column's, an `=` of the application may apply. `mayBeText`: without a declared type,
+ * PostgreSQL may take the parameter as `text`.
+ */
 function parameterValues(
   bound: Bound | undefined,
   type: KeyType,
@@ -124,7 +136,10 @@ function timeValue(slot: Slot, literals: AnalyzedText['literals'], parameters: r
   return value && (isTime && !isBinary ? textOf(value) : undefined)
 }
 
-/** Returns the values other than NULL with which an execution compares a column, or undefined if one is uncertain. */
+/**
+ * Returns the values other than NULL with which an execution compares a column, or undefined if one is uncertain. Probes copy
+ * them into their conditions. With `fromNow`, the values are intervals relative to `now()`.
+ */
 export function comparedValues(
   { slots, type, fromNow }: Comparison,
   literals: AnalyzedText['literals'],
@@ -198,6 +213,7 @@ export function namedBy(
       bytes += ('parameter' in slot ? parameters[slot.parameter - 1]?.value : literal)?.length ?? 0
       if (bytes > (slot.isArray ? LIMITS.arrayBytes : LIMITS.bytes)) return undefined
       for (const value of slotValues(slot, type, literals, parameters)) {
+        // A comparison with NULL matches no row, and so adds no tenant. An inserted NULL makes the execution open, below.
         if (value === null && !isInserted) continue
         if (key === undefined && typeof value === 'string' && tenants.has(value)) continue
         if (typeof value !== 'string' || !isValue(type, value)) return undefined
