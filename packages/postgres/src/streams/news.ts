@@ -5,16 +5,19 @@ import { isOwnership } from '../stored/state-queries.ts'
 import type { DatabaseState, History, HomeProgress, Mark, Position, StillCopy, Ownership } from '../stored/state.ts'
 import type { Assignment } from './plan/step.ts'
 
-// Pure functions that compute how a database's ownerships change, and the news that announces this to its standbys.
+// Pure functions that compute how a database's ownerships change, and the news that announces each change to its standbys. The
+// agent's steps in `steps/ownerships.ts` call them when a range opens, stops its writes, is merged, or gets a new standby.
 //
-// An ownership is the unbroken time for which one database takes the writes of a key range; stored data calls its id
-// `term`. News travels with a mark, a numbered heartbeat row in the replication stream, so a standby gets it in commit
-// order. A barrier is a position at which the owner had stopped all writes. The token (generation, epoch) is the
-// fencing token.
+// - An ownership is the unbroken time for which one database takes the writes of a key range. Stored data calls its id `term`.
+// - A position is a point in an owner's writes. An ownership began at `since`, with the rows of `base`, and its `history` has the
+//   position up to which those rows include each former owner's writes.
+// - A barrier is a position at which the owner had stopped all writes, so all databases that have reached it have the same rows.
+// - News travels with a mark, a numbered heartbeat row in the replication stream, so a standby gets it in commit order.
+// - An assignment is the control plane's order to own a range (a shard). Its generation and epoch are the fencing token.
 //
 // Example: to move a range, us-east announces a barrier (`frozen`), and its standbys stop applying that range. Then eu-west
-// announces that it continues `from` that barrier (`begunOrResumed`). Standbys at the same barrier follow eu-west, without copying the
-// rows again.
+// announces that it continues `from` that barrier (`begunOrResumed`). Standbys at the same barrier follow eu-west, without
+// copying the rows again.
 
 export interface News {
   /**
@@ -60,7 +63,12 @@ function positionAt({ node, n, wallMs, boot, lsn }: Moment, term: string, { gene
 const barrierOf = ({ position }: Ownership): Position | undefined =>
   position.barrier === undefined ? undefined : position
 
-/** Begins or resumes ownerships for an assigned shard, from the rows in `parts`. Keys without a part begin empty. */
+/**
+ * Begins or resumes the ownerships of an assigned shard.
+ *
+ * @param parts what this database has of the shard's keys: its own ownerships, and stopped replicas of another owner's rows. Keys
+ *   that no part covers begin empty.
+ */
 export function begunOrResumed(
   at: Moment,
   assignment: Assignment,
@@ -98,7 +106,7 @@ export function withBarrier(
   return { ownership: { ...ownership, state, position, tables: at.tables }, from: barrierOf(ownership) }
 }
 
-/** Sets the barrier of a planned transfer. `home` says how far the target must have replicated the rows without a tenant. */
+/** Sets the barrier of a planned move. `home` says how far the new owner must have replicated the global (tenantless) rows. */
 export function frozen(
   at: Moment,
   ownership: Ownership,
@@ -112,8 +120,9 @@ export function frozen(
 }
 
 /**
- * Announces an ownership to a standby that has just copied it. A barrier gets the LSN of this mark, because the retention
- * slot may have passed the LSN of the freeze while the standby had no copy. No row has changed in between.
+ * Announces an ownership to a standby that has just copied it. If the ownership has a barrier, that gets the LSN of this mark,
+ * which is equivalent because no row has changed in between. The WAL at the original LSN may be gone: the retention slot, which
+ * keeps WAL for listing what a failover loses, did not wait for a standby that had no copy yet.
  */
 export function handedOver({ lsn, boot }: Moment, ownership: Ownership): OwnershipChange {
   const { position } = ownership
@@ -149,7 +158,10 @@ export function merged(at: Moment, assignment: Assignment, parts: readonly Owner
   }
 }
 
-/** The news of one change, addressed to the standbys whose row filter is fully in effect for its keys. */
+/**
+ * The news of one change, addressed to each standby whose permanent publication sends these keys in full. A key of a row filter
+ * is `settled` once all transactions have ended that began before the key was added.
+ */
 export function itemOf({ filters }: DatabaseState, { ownership, from, isUnproven }: OwnershipChange): NewsItem {
   const { shard, position, history } = ownership
   const sending = filters.filter(

@@ -50,6 +50,7 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
   /** The shards that this database is to own or replicate. Undefined until the region has sent the complete list. */
   readonly assignments: () => readonly Assignment[] | undefined
   readonly synchronousStandby: NodeId | undefined
+  /** Whether the database refuses writes while its synchronous standby is away. */
   readonly isStrict?: boolean | undefined
   readonly limits: AgentLimits
   readonly clock: Clock
@@ -62,12 +63,16 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
 }
 
 /**
- * The control loop of replication, which runs in the agent of each database. It reads the state of this database and of
- * its peers in other regions, lets a pure planner compare that with the shards that the control plane has assigned, and
- * runs the resulting steps in concurrent batches. A step may create a subscription, freeze writes, or delete a range's
- * rows.
+ * The control loop of replication, which runs in the agent, the process that manages a database. Each round:
+ *
+ * 1. reads the state of this database, and takes the last polled state of its peers, the databases of other regions;
+ * 2. lets a pure planner compare that with the assignments: the shards that the control plane wants this database to own or to
+ *    replicate. The plan has steps, and waits, which say why nothing can be done yet for some keys;
+ * 3. starts the steps that `Schedule` finds due, in concurrent batches. A step may create a subscription, stop writes for a move,
+ *    or delete a range's rows. Its end starts the next round.
  *
  * Every step can be repeated, and all progress is stored in the database, so the agent may be restarted at any time.
+ * `plan/step.ts` explains each kind of step.
  */
 export class Reconciler {
   readonly peers: ReadonlyMap<NodeId, Peer>
@@ -80,11 +85,13 @@ export class Reconciler {
   /** Cancels running batches that a change of the assignments has made pointless. */
   readonly #cancellations = new Map<Batch, AbortController>()
   #synchronousRefusedMs = -Infinity
+  /** The id of the last move for which a connection was warmed up. */
   #warmedFor: string | undefined
   #waits: readonly Wait[] = []
   /** The keys passed to `forbid`, each until its request expires. */
   #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
   #isPlanWaiting = false
+  /** When the assignments last changed, or a step without a delay last succeeded. */
   #changedMs = -Infinity
   /** When the last read of the local state ended. Undefined if the database has changed since that read began. */
   #readMs: number | undefined
@@ -161,6 +168,7 @@ export class Reconciler {
     this.wake()
   }
 
+  /** Assembles the planner's input. */
   factsOf(observed: DatabaseState, assignments: readonly Assignment[]): Facts {
     const { self, synchronousStandby, isStrict, record, limits, clock } = this.#options
     const local =
@@ -205,7 +213,8 @@ export class Reconciler {
         const planned = planWithOldStreams(this.factsOf(local, assignments))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
-        // The end of a step wakes the loop. Only waits need polling.
+        // The end of a step wakes the loop, so only waits need fast polling. A delayed step that begins to own a range, or that
+        // stops replicating one (`seal-copy`), counts as a wait.
         this.#isPlanWaiting = planned.some(
           (each) =>
             each.kind === 'wait' ||
@@ -239,6 +248,7 @@ export class Reconciler {
     return peer
   }
 
+  /** Runs one batch, logs its outcome, and tells the schedule. A step that fails is planned again, and retried after a backoff. */
   async #carryOut(batch: Batch, local: DatabaseState, ended: AbortSignal): Promise<void> {
     const [step] = batch
     const { self, clock, log, leaseLeft, isReleased, record } = this.#options
@@ -257,8 +267,9 @@ export class Reconciler {
       ...('why' in step && { why: step.why }),
     }
     const nodes = [self, ...this.peers.keys()].toSorted()
-    // Twins are clones with the same system identifier, which must pick different subscription oids. A peer whose
-    // identifier is not known yet counts as one.
+    // Twins are clones with the same system identifier. PostgreSQL names table synchronization slots after that and the
+    // subscription's oid, so each twin picks oids by its `place` among the nodes. A peer whose identifier is not known yet counts
+    // as a twin.
     const hasTwin = [...this.peers.values()].some(({ system = local.system }) => system === local.system)
     const twin = hasTwin ? { place: nodes.indexOf(self), count: nodes.length } : undefined
     const begunMs = clock.nowMs()

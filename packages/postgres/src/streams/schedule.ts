@@ -49,6 +49,7 @@ const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
   'advance-retention-slot': ['begin-ownership'],
 }
 
+/** What is remembered of a planned step from round to round: when it may start, when it was last planned, and how it has failed. */
 interface Pending {
   readonly step: Step
   dueMs: number
@@ -82,15 +83,16 @@ const sizeMax = (step: Step, failures: number): number =>
   'peer' in step && step.kind !== 'delete-rows' ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
 
 /**
- * The retention slot advances only as far as every plan has allowed since its delay began. So it always keeps the last
- * seconds of WAL, which have the transactions that an owner may lose in a promotion.
+ * Chooses between the remembered and the newly planned version of a step. It is the new one, except that the retention slot
+ * advances only as far as every plan has allowed since the step's delay began. So the slot always keeps the last seconds of WAL,
+ * which have the replicated transactions that their owner may lose in a failover to its physical standby.
  */
 const laggingStep = (earlier: Step, step: Step): Step =>
   earlier.kind === 'advance-retention-slot' && step.kind === 'advance-retention-slot' && earlier.lsn < step.lsn
     ? earlier
     : step
 
-/** The keys, names and kinds that running steps occupy. This has nothing to do with the claims of unique values. */
+/** The key ranges, object names and kinds of steps that running steps occupy. */
 class Claims {
   readonly #names = new Set<string>()
   readonly #kinds = new Set<Step['kind']>()
@@ -138,9 +140,11 @@ export class Schedule {
   }
 
   /**
-   * The steps to start now. They count as running until {@link ended}.
+   * Returns the batches to start now. They count as running until {@link ended}. A step starts if its delay or backoff is over,
+   * no running step conflicts with it, and there is room in a batch or for a new one.
    *
-   * @param busy what ran when the reading of the state began. The plan may not know what these steps have done.
+   * @param planned the steps of the present plan, the most urgent first
+   * @param busy the batches that were running when the agent began to read the state. The plan may not know what they have done.
    */
   take(planned: readonly Step[], busy: readonly Batch[], nowMs: number): Batch[] {
     const before = this.#pending

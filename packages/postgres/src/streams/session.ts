@@ -33,14 +33,18 @@ export const DATABASE_DOWN = 'database-down'
 const databaseDown = (message: string): MeridianError =>
   new MeridianError('UNAVAILABLE', message, { details: { reason: DATABASE_DOWN } })
 
+/** The row of `meridian.agent`, with the control connection's process ID and the text from which `boot` is computed. */
 type Stored = Readonly<Record<'node' | 'node_epoch' | 'attempt' | 'boot', string>> & { readonly pid: number }
 
 /**
- * The connections of an agent, the Meridian process that manages a database, for as long as it is the only agent of
- * that primary. A control connection holds an advisory lock. The session ends with that connection, and no other
- * connection outlives it, so two agents never change the database at once.
+ * The connections of an agent, the Meridian process that manages a database, for as long as it is the only agent of that primary.
+ * `PostgresAgent` opens a session when it starts, and a new one whenever the last has ended.
+ *
+ * A control connection holds an advisory lock. The session ends with that connection, and no other connection outlives it, so two
+ * agents never change the database at once.
  */
 export class Session {
+  /** The pool for short, urgent work, such as lease renewals and heartbeats. */
   readonly connections: Connections
   /**
    * A separate pool for replication steps, so that lease renewals and heartbeats go on when the server is out of
@@ -54,9 +58,9 @@ export class Session {
   readonly observe: (isRoutine?: boolean) => Promise<DatabaseState>
   /** The state that `observe` has read last. */
   state: DatabaseState
-  /** The number (node epoch) of the agent's last registration with its region, and the name of an unfinished attempt. */
+  /** The number (node epoch) of the agent's last registration with its region, and the id of an unfinished attempt to register. */
   identity: NodeIdentity
-  /** A digest of the server's start time and the file of `meridian.agent`. No restored copy has the same value. */
+  /** Identifies this run of the server: a digest of its start time and the file path of `meridian.agent`. A restore changes it. */
   readonly boot: string
   /** Opens a connection for one long task. It is closed when the signal aborts. */
   readonly connect: (signal: AbortSignal, options?: ConnectOptions) => Promise<Client>
@@ -151,7 +155,8 @@ export class Session {
         { ...options, ...more },
         until ? AbortSignal.any([signal, until]) : signal,
       )
-      // A replication connection takes no query with parameters.
+      // Each new connection checks that the control connection still holds the lock, in the server that it has reached. The
+      // values are inlined, because a replication connection takes no query with parameters.
       const holds = `select true from pg_locks
         where locktype = 'advisory' and classid = ${AGENT_LOCK} and pid = ${stored.pid} and granted`
       if (await value(client, holds)) return client

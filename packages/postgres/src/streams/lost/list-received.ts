@@ -20,8 +20,9 @@ import { committedAgain } from './lost-mixed.ts'
 import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
 
-// Lists the transactions that another region's database has lost in a local failover, but had already replicated to this one. The
-// list goes into the quarantine (the table `meridian.lost`), where the operator can review it.
+// Lists the transactions that another region's database has lost in a promotion (a failover to its physical standby), but had
+// already replicated to this one. The list goes into the quarantine (the table `meridian.lost`), where the operator can review
+// it. This database's agent calls `listReceived` just before it drops its subscription to the promoted database, the source.
 //
 // Example: eu-west has applied the commits of us-east up to LSN 850. Then us-east promotes a physical standby that has them up to
 // 700, and the WAL with the rest is gone. But an apply worker writes the source's LSN into each of its commits, so eu-west
@@ -41,11 +42,12 @@ export interface AppliedMark extends Pick<Mark, 'n' | 'wallMs' | 'handover'> {
 }
 
 /**
- * Follows the marks of a stream, to find the last one that the promoted server has. An exact list begins there.
+ * A reducer over the applied marks of a stream, oldest first, which finds the last mark that the promoted server has. An exact
+ * list begins there.
  *
  * @param start the result for the marks before this one
- * @returns undefined if the slot does not reach back so far. Also if a lost mark has handed ranges over to the stream,
- *   because their initial copy may have brought lost rows.
+ * @returns undefined if the slot does not reach back so far. Also if a lost mark has made a handover to this database, in which
+ *   the stream takes ranges over from the temporary one that copied them: that initial copy may have brought lost rows.
  */
 export function startOfList(
   start: AppliedMark | undefined,
@@ -58,7 +60,7 @@ export function startOfList(
   return start && handover && handover.n > start.n && isReadBy(handover.stream, self) ? undefined : start
 }
 
-/** A copy that has reached `at`, once the quarantine has its writes after `endedLsn`. */
+/** The sealed form of a copy that has reached `at`. It records that the quarantine has all its writes after `endedLsn`. */
 export const sealedAsListed = (
   copy: StreamCopy,
   at: Position,
@@ -67,8 +69,14 @@ export const sealedAsListed = (
 ): StillCopy => ({ ...sealed(copy, at), listedAfter: { ...at, n, wallMs, lsn: endedLsn } })
 
 /**
- * Stops the stream, and puts what its source has lost into the quarantine. The same commit seals the copies whose list
- * is exact. The others stay on the stream, and their differing rows are saved before they are replaced.
+ * Stops the stream, and puts what its source has lost into the quarantine.
+ *
+ * 1. Stop the subscription. If it has applied nothing after the promoted server's last LSN (`endedLsn`), there is nothing to
+ *    list.
+ * 2. Decode the marks from a temporary copy of the retention slot, to find where the loss begins in this database's WAL.
+ * 3. Decode the rows from there with a second temporary slot, and store each lost transaction.
+ * 4. In the same commit, seal the copies whose list is exact. The others stay on the stream, and a later step saves their
+ *    differing rows before it replaces them.
  */
 export async function listReceived(context: StepContext, stream: Stream, promotion: Promotion): Promise<void> {
   const { db, local, log, signal } = context
@@ -78,6 +86,7 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
   // Decoding sees only WAL that is on disk, and an apply worker does not wait for that. A row lock makes a commit flush.
   await durably(db, () => db.query('select from meridian.stream where name = $1 for update', [stream.name]))
   const state = await readOverview(db)
+  // `at` is the position that each copy has reached. If it is `doubted`, the copy may lack commits, and gets no exact list.
   const parts = promotion.copies
     .map((copy) => ({ ...keysOf(copy), lsn: promotion.endedLsn + 1, copy, at: reachedBy(state, copy, progress) }))
     .filter(({ at }) => !at.doubted)
@@ -124,8 +133,9 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
   try {
     entries = await list()
   } catch (error) {
-    // For example, no slot is free. Replication must not wait for that, and no row is deleted without being saved.
-    // But a source that cannot say yet what it has lost is waited for, because no new stream could begin before that either.
+    // If the list fails, as when no slot is free, replication goes on without it: differing rows are still saved before they are
+    // deleted. The step is retried only if it was aborted, its plan was outdated, or the source cannot say yet what it has lost
+    // (RANGE_BUSY). No new stream could begin before the source can say that either.
     if (signal.aborted || isOutdatedPlan(error) || isMeridianError(error, 'RANGE_BUSY')) throw error
     log.warn({ source: stream.source, reason: messageOf(error) }, 'cannot list what a promotion has lost')
   } finally {
@@ -159,7 +169,7 @@ async function findLoss({ db, self }: StepContext, slot: string, origin: string,
     else if ('after' in message && sourceLsn !== undefined) {
       const { name: table, columns = [] } = relations.get(message.oid) ?? {}
       const row = Object.fromEntries(columns.map(({ name }, at) => [name, message.after?.[at]]))
-      // The mark with the empty `term` is this database's own.
+      // In `meridian.mark`, `term` is the id of the stream that has brought the row. It is empty in this database's own mark.
       if (table === 'mark' && row.term !== '') {
         const handover = JSON.parse(row.handover ?? 'null') as Mark['handover']
         const mark = { n: Number(row.n), wallMs: Number(row.wall_ms), handover, sourceLsn, localLsn }
@@ -172,8 +182,8 @@ async function findLoss({ db, self }: StepContext, slot: string, origin: string,
 }
 
 /**
- * Says in the quarantine, once for each promotion, that its list cannot be complete. The entry has the generation 0,
- * because it belongs to no takeover.
+ * Adds an entry to the quarantine, once for each promotion, which says that the list cannot be complete. Other entries have the
+ * range's generation, which counts its changes of owner. This one has 0, because no owner has changed.
  *
  * @param isListed whether the quarantine lists all that the stream has brought
  */

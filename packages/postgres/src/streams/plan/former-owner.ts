@@ -7,20 +7,23 @@ import { mayLackByPromotion } from './promotion.ts'
 import { allAnswer, ownershipsIn, peerState, reachable, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
 
-// Prevents a takeover from losing acknowledged transactions without a record.
+// Prevents a takeover, the failover of a range to another region, from losing acknowledged transactions without a record. The
+// planner of a database's agent (`plan.ts`) calls `planList` for each range that the database has stopped owning. This file only
+// plans the step, from `Facts`: the last polled state of this database and of the others.
 //
-// Example: us-east has committed up to LSN 900 when it is cut off, and its standby eu-west takes over at LSN 700. When
-// us-east returns, it decodes its own WAL from 700 on, and stores those transactions in the quarantine (the table
-// `meridian.lost`), from which the operator can replay them. If the list cannot be complete, it has a `gap`, and
-// us-east keeps its old rows too.
+// Example: us-east has committed up to LSN 900 when it is cut off, and its standby eu-west takes over at LSN 700. When us-east
+// returns, it decodes its own WAL from 700 on, and stores those transactions in the quarantine (the table `meridian.lost`), from
+// which the operator can replay them. If the list cannot be complete, it has a `gap`, and us-east keeps its old rows too.
 //
-// An ownership is the time for which one database takes the writes of a key range. The new owner's ownership is the
-// successor, and its `history` has the position up to which it had applied each earlier owner's WAL. A position with a
-// `barrier` was taken after all writes had stopped, as in a planned move, so nothing was lost after it.
-//
-// This file only plans that step, in the former owner's agent. A copy is a database's record of its rows of a range, and `void`
-// if it is given up. A range's generation rises with each new owner. In a position, `term` identifies the ownership, `boot` the
-// run of the server, and `n` the last heartbeat. It is `doubted` if the rows may differ from the owner's.
+// - A copy is a database's record of its rows of a key range. It is `void` if it is given up, and `fetching` while a new owner
+//   without rows copies them from another database.
+// - An ownership is the time for which one database takes the writes of a range, and is `retired` once it has ended. It began at
+//   the position `since`, with the rows of the position `base`. A range's generation rises with each new owner.
+// - The successor is the new owner's ownership. Its `history` has the position up to which it had applied each earlier owner's
+//   WAL.
+// - In a position, `term` identifies the ownership, `boot` the run of the server, and `n` the last heartbeat. It is `doubted` if
+//   the rows may differ from the owner's. A position with a `barrier` was taken after all writes had stopped, as in a planned
+//   move, so nothing was lost after it. Any other position is open-ended.
 
 /** Where in the WAL the list of lost transactions begins, and why it is incomplete, if it is. */
 type Loss = Pick<ActionOf<'list-lost'>, 'from' | 'unchanged' | 'gap'>
@@ -49,6 +52,7 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
     const savesRows = [copy, successor].some((ownership) => mayLackByPromotion(facts, ownership))
     const list = { kind: 'list-lost', on: part, copy: part, successor, savesRows } as const
     const taken = successor.history[facts.self]
+    // `taken` is how far the successor had applied this database's writes. Normally this database still has all of those.
     if (taken === undefined || hasInItsPast(facts.local, taken) !== false)
       return { ...list, ...lossOf(facts, part, successor) }
     // The successor has writes of this database that are missing here, so this database was restored from a backup.
@@ -62,9 +66,12 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
 }
 
 /**
- * The later ownerships that have ended too, and whose rows the present owner has yet to fetch. The list must not wait for
- * that owner, because the apply worker waits for the list. A synchronous commit at the source of the fetch then waits for
- * the worker, and PostgreSQL creates the slot of the fetch only after that commit.
+ * Returns the later ownerships of the range that have ended too, and whose rows the present owner has yet to fetch. They serve as
+ * successors, because waiting for the present owner could deadlock:
+ *
+ * 1. This database's apply worker waits for the list.
+ * 2. A synchronous commit in the database that has the rows waits for that worker.
+ * 3. PostgreSQL creates the slot for the fetch there only after that commit, so the present owner never begins.
  */
 function endedSuccessors(facts: Facts, copy: Ownership): Ownership[] {
   if (!allAnswer(facts)) return []

@@ -18,16 +18,18 @@ import { STREAM_CREATION_GRACE_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 import { forgottenWriter } from './writers.ts'
 
-// Plans the replication slots of this database. It prevents two failures: an abandoned slot that fills the disk, and
-// the removal of WAL that is needed to list the transactions that a takeover has lost.
+// Plans the replication slots of this database. The planner of its agent (`plan.ts`) calls `planSlots` in every round, with
+// `Facts`: the last polled state of this database and of the others. That prevents two failures: an abandoned slot that fills the
+// disk, and the removal of WAL that is needed to list the transactions that a takeover (a failover to another region) has lost.
 //
 // Example: eu-west takes over one range at LSN 700 of us-east, and goes on replicating other ranges from us-east. Its
 // subscription skips the later rows of that range, but confirms them, so its slot moves to 900. The retention slot, which
 // no subscription reads, stays at 700, and us-east can still decode the lost transactions from it.
 //
-// The pool is the set of databases that share the sharded tables. A stream is a subscription between two of them, with
-// its slot, and its reader is the subscriber. A copy is a database's rows of a key range; the owner's copy is an
-// ownership.
+// The pool is the set of databases that share the sharded tables. A stream is a subscription between two of them, with its slot,
+// and its reader is the subscriber. The `steady` stream is the permanent one, and a mark is a heartbeat row in a stream. A copy
+// is a database's record of its rows of a key range. The owner's copy is an ownership, which is `retired` once it has ended. A
+// step's `afterMs` delays it until it has been in every plan for that long.
 
 /** The logged reason for dropping a slot that no subscription uses. */
 export const UNREAD = 'nobody will read it'
@@ -58,10 +60,12 @@ const drop = ({ name }: Slot, why: string, overLimit = false): Step => ({
  */
 function planSlot(facts: Facts, slot: Slot): Step[] {
   const { slotBytesMax, idleMs } = facts.limits
+  // `copied` is set for a table synchronization slot: the subscription's oid and the system identifier in the slot's name.
   const copied = parseCopySlotName(slot.name)
   if (copied === undefined && !isStreamName(slot.name)) return []
-  // Only unconfirmed WAL counts. WAL that an open transaction retains is not the subscriber's lag, and dropping the
-  // slot would not free it.
+  // Only unconfirmed WAL counts. WAL that an open transaction retains is not the subscriber's lag, and dropping the slot would
+  // not free it. Over the limit, a stream's slot is spared while its reader keeps up, and a table synchronization slot while it
+  // is in use or belongs to a server outside the pool.
   const unread = slot.confirmed === null ? slot.retainedBytes : facts.local.lsn - slot.confirmed
   if (
     unread > slotBytesMax &&
@@ -149,8 +153,9 @@ function planRetentionSlot(facts: Facts): Step[] {
 }
 
 /**
- * The LSNs at which this database stopped owning ranges that it is still assigned. A new owner without rows may fetch
- * them at that position. If the range then returns here and is taken over again, the lost transactions begin there.
+ * The LSNs at which this database stopped owning ranges of which it is still the owner or a standby by assignment. A new owner
+ * that has no rows may copy (fetch) them from here, as of that LSN. If the range then returns here and is taken over again, the
+ * lost transactions begin there.
  */
 const fetchableLsns = memo((ownerships: readonly Ownership[], assignments: Facts['assignments']): number[] =>
   ownerships
@@ -159,8 +164,9 @@ const fetchableLsns = memo((ownerships: readonly Ownership[], assignments: Facts
 )
 
 /**
- * The LSNs of this database at which the lost transactions would begin if `node` took over its ranges, or was
- * promoted.
+ * The LSNs from which this database must keep its WAL because of `node`. If `node` took over this database's ranges, the lost
+ * transactions would begin there. If `node` may be in a promotion (a failover to its physical standby), all WAL is kept, because
+ * it has the commits that this database has applied and `node` may have lost.
  *
  * @param oldest the confirmed LSN of the retention slot
  */
@@ -169,7 +175,7 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
   const [ownerships, theirs] = [ownOwnerships(local.copies), peerState(facts, node)]
   if (mayHaveLostCommits(facts, node)) return [oldest]
   if (ownerships.length === 0) return []
-  // A database without a slot here may still have an old copy, from a time when it was a standby.
+  // A database that does not answer may have a copy of any age, even without a slot here, from a time when it was a standby.
   if (theirs === undefined) return [oldest]
   const steady = steadyFrom(theirs, self)
   // A standby that crashes may lose what it has applied but not confirmed.

@@ -12,15 +12,19 @@ import type {
   VoidCopy,
 } from '../../stored/state.ts'
 
-// The input (`Facts`) and output (`Planned`) of the planner, which decides what the agent of one database does next.
+// The input (`Facts`) and output (`Planned`) of the planner, which decides what the agent of one database does next. In a loop,
+// the agent polls all databases, passes their state to the planner (`plan.ts`), and runs the steps that it returns
+// (`steps/run-step.ts`).
 //
 // - A shard is a range of tenant keys. One database owns it and takes its writes, and standbys replicate it.
-// - A copy is a database's record of its rows of a range. The owner's copy is an ownership, and a void copy is given
-//   up.
-// - The fence is a trigger that refuses writes to shards that are not open. A freeze closes it for a move.
+// - A copy is a database's record of its rows of a range. The owner's copy is an `Ownership`, a `StreamCopy` is fed by a
+//   subscription, a `StillCopy` is complete and no longer changes, and a `VoidCopy` is given up.
+// - The fence is a trigger that refuses writes to shards that are not open. A freeze closes it for a move. `force-open` is the
+//   operator's emergency command that opens it without a lease.
 // - A stream is a logical subscription with its slot, and a filter is the row filter of its publication.
 // - A mark is a numbered heartbeat row in the streams, and a position is a place in an owner's WAL.
-// - The quarantine is the table `meridian.lost`, which holds lost writes for the operator.
+// - A takeover is a failover to another region, and the new owner's ownership is the successor. A promotion is a failover to a
+//   physical standby inside a region. Both can lose writes, which go into the quarantine: the table `meridian.lost`.
 
 /** The control plane's order to this database for one shard: to own it, or to be its standby. */
 export interface Assignment extends KeyRange {
@@ -36,8 +40,8 @@ export interface Assignment extends KeyRange {
    */
   readonly role: 'leader' | 'standby' | 'none'
   /**
-   * Set with the role `none` if this run of the agent has not led the shard yet. A fence that the previous run opened
-   * then stays open, under the region's lease.
+   * Set with the role `none` if the agent has restarted, and has not led the shard since. If the fence was open before the
+   * restart, it then stays open, under the region's lease.
    */
   readonly isInherited?: boolean
   /** The move for which the shard must stop its writes, if there is one. */
@@ -209,9 +213,11 @@ export type Action =
   // Steps of a subscriber.
   | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
   | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }
+  // Sets whether the apply worker flushes each commit at once (the subscription's `synchronous_commit`).
   | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
   // Replaces the slot of a promoted subscriber by one that reaches back to its position.
   | { readonly kind: 'rewind-stream'; readonly stream: Stream; readonly peer: NodeId }
+  // Ends the stream of a `fetch-rows` step, once its rows have arrived.
   | { readonly kind: 'finish-fetch'; readonly stream: Stream; readonly peer: NodeId }
   // With `promotion`, it first lists the transactions that the stream has brought and the source has lost. It
   // may have to ask the source, which is then the `peer`.
@@ -275,6 +281,7 @@ export type Action =
   | { readonly kind: 'skip-used-ids'; readonly peer: NodeId; readonly peers: readonly NodeId[] }
   /** Ends `force-open` for some shards. Each goes on under the lease of its assignments, or closes if it has none. */
   | { readonly kind: 'release-forced'; readonly released: ReadonlyMap<ShardId, readonly Assignment[]> }
+  // Stop and resume the writes of all shards, as for a schema change.
   | { readonly kind: 'pause-writes' | 'resume-writes' }
   | {
       readonly kind: 'widen-filter'
@@ -283,6 +290,7 @@ export type Action =
       readonly added: readonly KeyRange[]
     }
   | { readonly kind: 'narrow-filter'; readonly reader: NodeId; readonly keys: KeyRange }
+  // The first waits for the transactions that began before the publication's filter was widened, which may be sent only in part.
   | { readonly kind: 'await-old-transactions' | 'drop-publication'; readonly name: string }
   // The retention slot has no subscriber. It retains the WAL from which lost transactions are decoded.
   | { readonly kind: 'create-retention-slot' }

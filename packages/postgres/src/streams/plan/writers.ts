@@ -8,8 +8,11 @@ import type { Facts } from './step.ts'
 // Names the open transaction that holds replication up, so that the operator need not search for it. While a write
 // transaction is open in any database of a server, no logical slot there releases WAL, and no new one can be created.
 //
-// Example: someone leaves `BEGIN; UPDATE ...` open in psql, and a standby's initial copy hangs without an error. The
-// status then shows the process, and the statement that ends it.
+// Example: someone leaves `BEGIN; UPDATE ...` open in psql, and a standby's initial copy hangs without an error. The status of
+// the agent, the process that manages a database, then shows the backend and the statement that ends it.
+//
+// Both functions only build messages from a database's polled state (`Overview`), whose `writers` are its oldest open write
+// transactions. The retention slot is Meridian's slot without a subscriber, which keeps WAL for listing what a failover loses.
 
 /** The age from which a transaction is reported as the reason that a copy waits, in ms. */
 const BLOCKING_MS = 30_000

@@ -6,28 +6,31 @@ import { RETENTION_SLOT_SQL } from '../../stored/names.ts'
 import { BOOT_ID_SQL } from '../../stored/sql/proof-sql.ts'
 import type { Standing } from '../../stored/state.ts'
 
-// Notices that a database may have been restored from a backup, before it accepts writes again. Otherwise an owner
-// restored to 11:00 would write on, although its standby has commits up to 12:00.
+// Notices that a database may have been restored from a backup, before it accepts writes again. Otherwise an owner restored to
+// 11:00 would write on, although its standby in another region has commits up to 12:00.
 //
-// A boot is one run of the PostgreSQL server, and has a row in `meridian.boot`. The agent records it when it connects,
-// with a standing: `started` after what looks like a plain restart, or `restored` if the replication slots are gone.
-// The planner then asks the other databases, and sets `behind` if one has later writes, or `resumed`, which alone
-// permits writes.
+// A boot is one run of the PostgreSQL server, and has a row in `meridian.boot`. The agent, the process that manages the database,
+// calls `recordBoot` whenever it connects. A boot's standing is the state of the check for a restore:
 //
-// The agent is the process that manages the database, and the planner is its part that decides on replication. A mark is a
-// heartbeat row in `meridian.mark`; the one with `term = ''` is this database's own. To rejoin is the operator's decision to put
-// a restored database back into service.
+// 1. It begins as `started` after what looks like a plain restart, or as `restored` if the replication slots are gone.
+// 2. The agent then asks the other databases, and sets `behind` if one has later writes, or else `resumed`.
+// 3. Only `resumed` permits writes. To rejoin is the operator's decision to put a restored database back into service.
+//
+// The promotion of a physical standby is no restore, and keeps the standing. A mark is a heartbeat row in `meridian.mark`, and
+// the one with `term = ''` is this database's own.
 
 /** Evidence of what has happened since the last recorded boot. The query returns no row if that boot still runs. */
 interface Signs {
   /** The id and the standing of the last recorded boot. */
   readonly id: string
   readonly standing: Standing
+  /** The time of the last heartbeat or write check of an agent that this database has. It counts as the end of that boot. */
   readonly lastMs: string
   /** An agent of 0.4.0, which records no boots, served this database a moment ago. */
   readonly isUpgraded: boolean
   /** The replication slots are gone. Backups, dumps and promotions do not carry them over. */
   readonly lostSlots: boolean
+  /** The system identifier has changed, as after `pg_upgrade` or the restore of a dump. */
   readonly isOtherSystem: boolean
   /** The tables have other OIDs than in the last recorded boot, so they were restored from a dump. */
   readonly hasNewOids: boolean
@@ -40,6 +43,10 @@ interface Signs {
 }
 
 const SYSTEM = '(select system_identifier::text from pg_control_system())'
+/**
+ * Reads {@link Signs} from the last recorded boot, the one without an end, if its id is not that of the running server. The
+ * retention slot stands for all slots: it is Meridian's slot without a subscriber, which every agent creates.
+ */
 const SIGNS = `
   select id, standing, last_ms as "lastMs", to_jsonb(boot) ? 'ended_by_promotion' as "recordsPromotions",
     id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
@@ -129,8 +136,8 @@ export async function rejoin(db: Database, acceptsLoss: boolean): Promise<void> 
 }
 
 /**
- * Consumes the permission that {@link rejoin} gave in this boot. It holds once, so two clones cannot keep displacing
- * each other.
+ * Consumes the permission that {@link rejoin} gave in this boot. It is valid for one registration with the region, so that two
+ * clones of a database cannot keep displacing each other.
  */
 export async function takeRejoin(db: Database): Promise<boolean> {
   const sql = 'update meridian.boot set rejoins = false where ended_ms is null and rejoins returning true'

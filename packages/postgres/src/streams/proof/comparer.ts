@@ -20,14 +20,21 @@ import { changeCopies } from '../steps/copies.ts'
 import { compareCopies } from './compare-copy.ts'
 import type { Difference } from './compare-copy.ts'
 
-// Prevents a standby whose rows have silently diverged from becoming the owner of a range. For example, somebody skips
-// a transaction with ALTER SUBSCRIPTION ... SKIP: replication goes on, and only a comparison shows the missing rows.
+// Prevents a standby whose rows have silently diverged from becoming the owner of a range. For example, somebody skips a
+// transaction with ALTER SUBSCRIPTION ... SKIP: replication goes on, and only a comparison with the owner shows the missing rows.
 //
-// A copy is the standby's record of its rows of a key range; its field `unproven` says that it awaits a comparison, or has
-// failed one. A stream is a subscription, and marks are the numbered heartbeat rows in it. A hole is a run of skipped
-// transactions. A transfer, the planned move of a range, polls for a comparison. Other comparisons run in the background. A
-// copy is in doubt after a manual change, which `unproven.since` dates. An equal comparison ends the doubt, unless it is
-// flagged as `lasts`.
+// `Comparer` runs in the agent, the process that manages the standby's database, and decides when to compare. One comparison is a
+// pass. A transfer, the planned move of a range, asks for a pass by polling `forTransfer`. Other passes run in the background.
+//
+// A stream is a subscription (`steady` is the permanent one), marks are the numbered heartbeat rows in it, and a hole is a run of
+// transactions that it has skipped. A copy is the standby's record of its rows of a key range, and is `following` while it is
+// complete and replicated. `position.term` identifies the period of ownership that it follows. The copy's field `unproven` is:
+//
+// - absent: nothing speaks against the rows.
+// - `{}`: the copy awaits a comparison.
+// - `{ difference }`: the last comparison has failed.
+// - with `since`: the copy is in doubt, because its rows were changed by hand. A later comparison that finds the rows equal ends
+//   the doubt, unless `lasts` is set too.
 
 const POLL_EVERY_MS = 500
 /** A stream that lags by more than this is not compared. */
@@ -139,10 +146,13 @@ export class Comparer {
   }
 
   /**
-   * Adds the state of the comparison to the position that is reported to a transfer. The first call starts the comparison.
-   * The transfer waits at `due`, waits without a time limit at `running`, goes on at `passed`, and aborts at `different`.
+   * Adds the state of the comparison to `position`, the standby's progress report for a transfer. The first call starts the
+   * comparison. The transfer waits at `due`, waits without a time limit at `running`, goes on at `passed`, and aborts at
+   * `different`.
    *
-   * @param isReady while it is false, the transfer is kept waiting, for a limited time
+   * @param operation the id of the transfer
+   * @param isReady whether this database is ready to own the range. While it is not, the transfer is kept waiting, for a limited
+   *   time.
    */
   forTransfer(position: ShardPosition, keys: KeyRange, operation: string, isReady: () => boolean): ShardPosition {
     const {
@@ -161,7 +171,7 @@ export class Comparer {
       )
     )
       return { ...position, comparison: 'due' }
-    // A restored owner has nothing to compare with, and nothing more to send.
+    // The owner was restored from a backup, and this copy has writes that it lacks. The rows must differ, and no more will come.
     if (isAheadOf(state, first, peers.get(first.source)?.state))
       return { ...position, comparison: 'passed', behindMs: 0 }
     const worker = workerOf(state, first.stream)
@@ -242,10 +252,11 @@ export class Comparer {
       ({ unproven }) => hasNewFingerprint || (unproven && !unproven.lasts),
     )
     if (due.length === 0 && !hasNewFingerprint) return void this.#dueMs.delete(stream.name)
-    // A stream that was compared before and has restarted is the likeliest to have a hole, so it gets no delay.
+    // A background pass normally waits `idleMs`, and for the rest that follows the previous pass. A stream that was compared
+    // before and has restarted is the likeliest to have a hole, so it does not wait `idleMs`.
     const waitMs = hasNewFingerprint && (mark.compared || due.length === 0) ? 0 : idleMs
     const restedMs = Math.max(getOrInsert(this.#dueMs, stream.name, () => nowMs) + waitMs, this.#restsUntilMs)
-    // A copy in doubt cannot take over, so it does not wait for the rest to end.
+    // Until its doubt has ended, a copy cannot take over automatically in a failover. So it waits only for the shorter rest.
     const isUrgent = due.some(({ unproven }) => unproven?.since !== undefined && !unproven.lasts)
     const atMs = isUrgent ? Math.min(restedMs, this.#urgentFromMs) : restedMs
     // An odd schema level means that a schema change is half done. The mark has the owner's level.
@@ -253,6 +264,7 @@ export class Comparer {
       begin(due)
   }
 
+  /** Runs one pass, gives the transfers their answers, and after a background pass sets the rest before the next. */
   async #pass(pass: Pass, peer: Peer, fingerprint: string): Promise<void> {
     const { clock, log } = this.#options
     const { stream, copies, requests } = pass
@@ -307,8 +319,8 @@ export class Comparer {
       if (partsNow(session.state, copy) === undefined) answers.delete(copy)
       return answers.has(copy)
     }
-    // A transfer would leave behind the rows of tables that Meridian does not replicate. `isShared` fails the transfer
-    // without flagging the copy.
+    // A transfer would leave behind the rows of tables that Meridian does not replicate. That is no fault of this copy, so it is
+    // reported like a difference in a shared table (`isShared`), which fails the transfer without flagging the copy.
     const unlisted = requests.length > 0 ? await whyRowsStayBehind(owner) : undefined
     if (unlisted !== undefined) return new Map(copies.map((copy) => [copy, { isShared: true, text: unlisted }]))
     const differences = await compareCopies(

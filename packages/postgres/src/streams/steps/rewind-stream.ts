@@ -7,8 +7,9 @@ import type { StepContext } from './context.ts'
 import { appliedLsn } from './detach.ts'
 import { storeStream, unsubscribe } from './streams.ts'
 
-// Lets a subscriber go on replicating after its physical standby was promoted, without copying all rows again. That saves time
-// that matters: if it is the home, the database that writes global rows, no other region can write those until it has caught up.
+// Lets a subscriber go on replicating after its physical standby was promoted, without copying all rows again. The agent that
+// manages the promoted database runs this step for its subscriptions. The time saved matters most at the home, the database that
+// writes global rows, because no other region can write those until the home has caught up.
 //
 // Example: the former primary of eu-west has confirmed LSN 900 of us-east, and the promoted server has applied up to 700. The
 // slot of its stream (subscription) would skip 700 to 900, so the SQL function `meridian.own_stream` has kept the apply worker
@@ -24,8 +25,9 @@ export async function rewindStream({ db, self, local, connectTo }: StepContext, 
   const [source] = await Promise.all([connectTo(stream.source), stopSubscription(db, name)])
   const lsn = await appliedLsn(db, name)
   const rewind = async (): Promise<number | undefined> => {
-    // The source must have a slot for this database at every moment. Without one, `meridian.await_readers` would let a
-    // global write go to a home that lacks the source's latest rows. This temporary slot ends with the connection.
+    // The source must have a slot for this database at every moment. Before a write of global rows, `meridian.await_readers`
+    // waits on that slot until the home has the source's latest rows, and without a slot it would not wait. So a temporary slot,
+    // which ends with the connection, bridges the replacement.
     const interim = streamName(newId(), self)
     await source.query(
       `select pg_copy_logical_replication_slot(slot_name, $2, true) from pg_replication_slots where slot_name = ${RETENTION_SLOT_SQL} and ${REACHES}`,
@@ -39,6 +41,7 @@ export async function rewindStream({ db, self, local, connectTo }: StepContext, 
     const copy = 'select meridian.now_ms()::float8 from pg_copy_logical_replication_slot($1, $2, false)'
     return value<number>(source, copy, [interim, name])
   }
+  // `madeMs` is when the source made the new slot. Storing the present timeline records that the slot fits the promoted server.
   const madeMs = lsn === undefined ? undefined : await rewind()
   if (madeMs === undefined) return unsubscribe(db, stream)
   await durably(db, () => storeStream(db, { ...stream, timeline: local.timeline, madeMs }))

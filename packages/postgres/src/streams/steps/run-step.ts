@@ -28,12 +28,16 @@ import { tryCopy } from './trial-copy.ts'
 // Maps each kind of step that the replication planner produces to the function that carries it out. The agent's control
 // loop calls `runSteps` for each batch. Every step can be repeated after a crash.
 //
-// In the names, an ownership is the time for which this database writes a range of tenant keys, and the fence is the
-// check that refuses other writes. A copy is the local rows of a range, a stream is a subscription with its slot, and a
-// filter is a publication's row filter. The retention slot has no reader, and keeps WAL for listing the transactions that a
-// failover loses.
-// A `steady` stream is permanent, a `temporary` one makes a standby's initial copy, and a `fetch` brings the rows to a new owner
-// that has none. `../plan/step.ts` explains each kind of step.
+// The terms in the names (`../plan/step.ts` explains each kind of step):
+//
+// - An ownership is the time for which this database writes a range of tenant keys. The fence is the check that refuses other
+//   writes.
+// - A copy is the database's record of its rows of a range. To seal it is to stop applying changes, and to abandon it is to give
+//   it up.
+// - A stream is a subscription with its slot. A `steady` stream is permanent, a `temporary` one makes a standby's initial copy,
+//   and a `fetch` brings the rows to a new owner that has none. A filter is a publication's row filter.
+// - The retention slot has no subscriber, and keeps WAL for listing the transactions that a failover loses.
+// - `isHome` marks the range of the global rows, which belong to no tenant.
 
 type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
 
@@ -58,6 +62,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
     ),
   'hand-over-keys': (context, [step]) => handOver(context, step),
 
+  // Records an empty copy for keys of which the tables have no rows.
   'claim-keys': claim,
   async 'copy-rows'(context, steps) {
     const ownerships = each(steps, 'ownership')
@@ -101,6 +106,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
     await unsubscribe(context.db, stream)
   },
 
+  // These four keep the quarantine, the table in which the operator finds the writes that a failover has lost.
   'list-lost': listLost,
   'note-unlisted': noteUnlisted,
   'save-rows': saveRows,
@@ -116,6 +122,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
       return leases && (leases.length === 0 ? 0 : Math.min(...leases))
     }),
   'pause-writes': pause,
+  // While writes are paused, the database's heartbeat row has a `barrier`. Sending one without it ends the pause.
   'resume-writes': ({ db }) => sendHeartbeat(db, { barrier: null }),
   'widen-filter': ({ db }, [step]) => widen(db, step),
   'narrow-filter': ({ db }, steps) => narrow(db, each(steps, 'keys'), steps[0].reader),

@@ -5,9 +5,12 @@ import { APPLIED_MARKS, RETENTION_SLOT_SQL } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
 import type { LostFrom } from '../plan/step.ts'
 
-// The agent's operations on logical replication slots. The retention slot has no subscriber. It keeps the WAL that standbys
-// may not have applied, so that after a failover this database can list its lost transactions from a copy of that slot.
-// It also keeps what this database has lately applied as a standby, which the owner may lose in a promotion.
+// The SQL with which the agent, the process that manages a database, creates, advances and copies logical replication slots. Its
+// planner decides when (`plan/slots.ts`).
+//
+// The retention slot has no subscriber, and keeps WAL for two cases. After a failover to another region, this database lists the
+// transactions that its standby had not applied, by decoding a copy of that slot. And if another region's database loses commits
+// in the promotion of its physical standby, this database lists those that it had already applied.
 
 const lsnOf = (parameter: string): string => `'0/0'::pg_lsn + ${parameter}::numeric`
 
@@ -36,7 +39,7 @@ export async function createRetentionSlot(db: Database): Promise<void> {
 }
 
 export async function advanceRetentionSlot(db: Database, lsn: number): Promise<void> {
-  // A release before 0.8.0 may have created the slot.
+  // A slot that a release before 0.8.0 has created has no such publication yet.
   await publishAppliedMarks(db)
   await db.query(`select pg_replication_slot_advance(${RETENTION_SLOT_SQL}, ${lsnOf('$1')})`, [lsn])
 }

@@ -10,8 +10,8 @@ import { MAY_READ_ORIGIN } from '../../stored/sql/worker-restart-sql.ts'
 import { conninfoOf } from '../../stored/stream-settings.ts'
 import type { StepContext } from './context.ts'
 
-// The SQL with which the agent creates subscriptions to other regions' databases, and updates their connection strings.
-// Those contain a password, which must reach neither the server log nor an error message.
+// The SQL with which the agent, the process that manages a database, creates subscriptions to other regions' databases, and
+// updates their connection strings. Those contain a password, which must reach neither the server log nor an error message.
 
 const OID_TRIES_MAX = 100
 
@@ -33,19 +33,21 @@ async function withConninfo(db: Database, source: Source, statement: (conninfo: 
 
 interface Subscribing extends Pick<StepContext, 'twin'> {
   readonly publication: string
+  /** Whether PostgreSQL copies the existing rows first (`copy_data`). */
   readonly copies: boolean
 }
 
 /**
- * Creates a disabled subscription for the existing slot of the same name. Call it in a transaction.
+ * Creates a disabled subscription for the existing slot of the same name. Call it in a transaction. Beside `publication`, it
+ * subscribes to `MARKS`, the publication of the source's heartbeat rows, which also announce changes of a range's owner.
  *
- * `streaming` must stay off. Meridian's replica trigger admits or skips each row according to announcements in the same
- * stream. With streaming, it would see rows before the announcements that precede their commit. Row filters of many
- * ranges fail too.
+ * `streaming` must stay off. Meridian's replica trigger admits or skips each row according to those announcements. With
+ * streaming, it would see rows before the announcements that precede their commit. Row filters of many ranges fail with streaming
+ * too.
  *
- * PostgreSQL names table synchronization slots after the subscription's oid and the system identifier. Two standbys
- * cloned from one server (twins) would take each other's slots. So each uses up oids until the next has its own
- * remainder.
+ * PostgreSQL names table synchronization slots after the subscription's oid and the system identifier. Two standbys cloned from
+ * one server (twins) could get the same oid, and take each other's slots. So the database number `twin.place` of `twin.count`
+ * accepts only an oid with `oid % count === place`, and uses up oids until the next one fits.
  */
 export async function subscribe(
   db: Database,

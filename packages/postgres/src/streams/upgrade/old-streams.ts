@@ -12,14 +12,18 @@ import type { Facts } from '../plan/step.ts'
 // for each ownership, or `term`: the time for which one database writes a key range. Such old streams run on until the
 // `steady` stream, which all ranges between two databases share, has replaced them.
 //
-// The agent is the process that manages a database, and its peers are the other databases. A mark is a heartbeat row in a stream.
-// A copy is a database's record of its rows of a range, and a transfer is the planned move of a range.
+// The agent is the process that manages a database, and its peers are the other databases. The main caller is `old-plan.ts`,
+// which corrects the agent's plan in each round. `Facts` has the last polled state of this database (`local`) and of its peers.
+//
+// A mark is a heartbeat row in a stream, and has `oldTerm` only in an old stream. A copy is a database's record of its rows of a
+// range, and a transfer is the planned move of a range. An assignment's `learners` are the standbys of its range.
 
 export const isOldStream = ({ oldPublication }: Stream): boolean => oldPublication !== undefined
 
 export const isOldSlot = (local: Overview, { name }: Slot): boolean =>
   isStreamName(name) && Boolean(markOf(local, name)?.oldTerm)
 
+/** The peers whose agent still runs 0.4.0, and so has not converted the database's records. */
 const oldAgents = ({ peers }: Facts): NodeId[] => [...peers.keys()].filter((node) => peers.get(node) === UNCONVERTED)
 
 /** Whether this database publishes or subscribes to an old stream, or may yet because a peer is unread or not upgraded. */
