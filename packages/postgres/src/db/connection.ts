@@ -37,7 +37,10 @@ export interface ConnectOptions {
   readonly replication?: boolean
   /** Sets nothing but the role and the search path, so the session shows what the server gives to others. */
   readonly plain?: boolean
-  /** Sets the {@link RESULT_SETTINGS} only after the login, so that `pg_settings.reset_val` shows their defaults. */
+  /**
+   * Sets the {@link RESULT_SETTINGS} (those that change what a statement returns or stores) only after the login, so that
+   * `pg_settings.reset_val` shows their defaults.
+   */
   readonly showsDefaults?: boolean
   /** A query is sent without waiting for the answers to earlier ones. */
   readonly pipeline?: boolean
@@ -161,7 +164,9 @@ async function openSession(
     ...(options.statementTimeoutMs ? { query_timeout: options.statementTimeoutMs + ANSWER_GRACE_MS } : {}),
     ...(options.replication ? { replication: 'database' } : {}),
   })
-  // Sessions with other names, such as those of `schema run`, pass on a user's statements, which must stay as they are.
+  // Setup commands run as a person's role, so their statements get a comment by which `meridian postgres inspect` tells them
+  // from the application's in pg_stat_statements. Sessions with other names, such as those of `schema run`, pass on a user's
+  // statements, which must stay as they are.
   const isOfSetup = [undefined, 'meridian check'].includes(options.applicationName)
   if (typed !== undefined && isOfSetup && !options.replication) markStatements(client)
   // Without a listener, a server that goes away ends the process. The next query reports it.

@@ -1,10 +1,13 @@
 import { rows, value } from './connection.ts'
 import type { Database } from './connection.ts'
 
-// Keeps passwords and SCRAM secrets out of the server's log and statistics. Many settings log a statement with its parameters,
-// but none logs a result. So the server returns a one-time pad, Meridian sends the secret encrypted with it, and the
-// statement decrypts it. CREATE SUBSCRIPTION and ALTER ROLE need the secret in their text, so PL/pgSQL executes them. A few
-// settings record even such nested statements.
+// Keeps passwords and SCRAM secrets out of the server's log and statistics, when Meridian creates subscriptions or copies
+// roles.
+//
+// Many settings log a statement with its parameters, but none logs a result. So the server returns a one-time pad, Meridian
+// sends the secret encrypted with it ("sealed"), and the statement decrypts it. CREATE SUBSCRIPTION and ALTER ROLE need the
+// secret in their text, so PL/pgSQL executes them. A few settings record even such nested statements, and `withoutPasswordLogs`
+// switches those off meanwhile.
 
 /** A setting under which PostgreSQL would record a password that a nested statement has. */
 export interface PasswordLog {
@@ -20,7 +23,10 @@ export interface PasswordLog {
   readonly isSettable: boolean
 }
 
-/** Lists the settings that would record a password now. With the safe values, pgaudit still records that the statement ran. */
+/**
+ * Lists the settings that would record a password now. Each row of `risk` says: if the setting `cause` matches `pattern`, a
+ * password is recorded unless `name` has the value `safe`. With the safe values, pgaudit still records that the statement ran.
+ */
 const PASSWORD_LOGS = `
 select distinct on (s.name) s.name, safe, cause, certain as "isCertain",
        s.context = 'user' or has_parameter_privilege(s.name, 'set') as "isSettable"

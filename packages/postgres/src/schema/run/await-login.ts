@@ -22,11 +22,11 @@ export async function awaitLogin({ db, clock, signal, note }: SchemaContext): Pr
 }
 
 /**
- * Whether the check of a version without steps may be left out. It compares this database's tables with those of all others,
- * which takes eight round trips.
+ * Whether the agent may skip the check of a version that has no steps. That check compares this database's tables with those of
+ * all others, which takes eight round trips.
  *
- * @param hints those of the rollout. `run` is `hold` if it only keeps other changes away, and never becomes a version.
- *   `tables` is the digest of the table definitions that the login has found in every database.
+ * @param hints what `schema run` has attached to its rollout. `run` is `hold` if the rollout only keeps other changes away, and
+ *   never becomes a version. `tables` is the digest of the table definitions that the login has found in every database.
  */
 export async function needsNoCheck(
   { db }: SchemaContext,

@@ -8,11 +8,13 @@ import { OWN_SEQUENCES } from './enter.ts'
 import type { Before } from './enter.ts'
 
 // Sequences during a transaction of `meridian schema run`. Normally they are interleaved: each region's database generates
-// every 16th value from its own offset. But a migration runs in every database, and a row that it inserts must get the same
-// id in all.
+// every 16th value from its own offset. But a migration runs in every database, and a row that it inserts must get the same id
+// in all.
 //
-// So each database borrows the next value of the lead, the database that answers the migration tool, and returns to its own
-// offset before the commit. Borrowing uses RESTART, because a rollback undoes that, with every later `nextval` and `setval`.
+// So before a statement, each database borrows the next value of the lead, the database that answers the migration tool
+// (`lendSql`). Before the commit, it returns to its own offset (`returnSequences`). For example, a database whose next value
+// was 18 borrows 33, and uses 33 and 49. It then continues at 66, the first value from 65 on with its own remainder, 2.
+// Borrowing uses RESTART, because a rollback undoes that, with every later `nextval` and `setval`.
 
 /** SQL that restarts each sequence at the given next value. */
 export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
@@ -29,6 +31,7 @@ export function sequenceFloorsOf(all: readonly Before[]): Record<string, string>
 
 type Altered = Record<'oid' | 'name' | 'next' | 'step' | 'min' | 'max', string> & { cycles: boolean }
 
+/** Reads the sequences that this transaction has altered or restarted. They are recognized by the lock of ALTER SEQUENCE. */
 const readAltered = (db: Database): Promise<Altered[]> =>
   rows(
     db,

@@ -34,12 +34,15 @@ import type { Before } from './enter.ts'
 import { interleaveOnly, returnSequences } from './sequences.ts'
 
 // Settling adapts Meridian's own objects to what a migration of `meridian schema run` has done. It runs in each database,
-// inside the migration's transaction just before the commit, and again in a replay. Without it, a table that the migration
-// creates would be writable in every region and replicated to none.
+// inside the migration's transaction just before the commit. It runs again if a database has missed the commit, and replays the
+// transaction. Without it, a table that the migration creates would be writable in every region and replicated to none.
 //
 // A tenant table is distributed by its tenant column, and a child is a tenant table that gets this column from its parent
 // through a foreign key. A global table is replicated whole, with tombstones that record deletes. Shared tables (equal
 // everywhere) and local tables are not replicated. The fence is the triggers that let only a row's owning region write it.
+//
+// `meridian.listed_table` lists all but the local tables: `tenant_column` is empty for a global table, and NULL for a shared
+// one. `Before` is what the catalog said at the start of the transaction, which then switched Meridian's publications off.
 
 const IN_FAILED_TRANSACTION = '25P02'
 
@@ -101,9 +104,17 @@ export interface Settled {
 }
 
 /**
- * Makes the list of tables, the fence, the publications and the sequences fit what the transaction has done.
+ * Settles one database, in these steps:
+ * 1. Update the list of tables: remove dropped ones, and add those in `decisions`.
+ * 2. Regenerate the trigger functions of existing children, which have static SQL for their parents.
+ * 3. For each replicated table that DDL may have changed: fill the tenant column if it is a new child, set the replica
+ *    identity, and add the missing triggers of the fence.
+ * 4. Adapt the claims, the rows that reserve a unique value in all regions.
+ * 5. Return the sequences, which all databases ran alike during the migration, to this database's own values.
+ * 6. Switch the publications on again.
  *
- * @throws MeridianError INVALID_ARGUMENT if a table could not be copied any more
+ * @param offset this database's index among all, which decides the values that its sequences generate
+ * @throws MeridianError INVALID_ARGUMENT if a table could not be replicated any more
  */
 export async function settle(
   db: Database,
@@ -128,8 +139,7 @@ export async function settle(
       return { ...table, ...(via !== undefined && { via }) }
     }),
   )
-  // With the first global rows, Meridian's own global tables begin to replicate: the tombstones, and the claims, which are rows
-  // that reserve a unique value in all regions.
+  // With the first global rows, Meridian's own global tables begin to replicate: the tombstones and the claims.
   const gainsTombstones =
     !installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables }))
   if (gainsTombstones) await run(listSql({ ...TOMBSTONES, kind: 'global' }))
@@ -319,12 +329,17 @@ async function ensureReplicaIdentity(
 const OUTDATED = `${PUBLICATIONS} and array(select prrelid from pg_publication_rel where prpubid = pg_publication.oid order by 1)
   <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`
 
+/**
+ * SQL that, if `condition` holds, makes the WAL senders read the publications again. It also records the tables' present state
+ * as expected, so that the migration does not count as a change by hand.
+ */
 const announceSql = (condition: string): string =>
   `select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS} and ${condition}; ${ACCEPT_CHANGES} where ${condition}`
 
 /**
- * Switches the publications on again, with the new list of tables. It also renews their stamps, the fingerprints that reveal
- * a change by hand, so that no subscriber takes the migration for a reason to distrust its rows.
+ * Switches the publications on again, with the new list of tables. It also renews their stamps, the fingerprints that reveal a
+ * change by hand, so that no subscriber takes the migration for a reason to distrust its rows. That is done only for the
+ * `untouched` publications, whose stamps were right before the transaction.
  */
 async function republish(db: Database, { untouched }: Before, installation: Installation): Promise<void> {
   const [outdated] = await together([

@@ -35,7 +35,10 @@ begin
   end loop;
 end $$`
 
-/** SQL that hides new columns, and allows only their defaults. Values are compared as text, because some types lack equality. */
+/**
+ * SQL that hides new columns, and allows only their defaults (`fallback`): `meridian.too_early` raises an error for any other
+ * value. Values are compared as text, because some types lack equality.
+ */
 export function hideColumnsSql(table: TableShape, columns: readonly ColumnShape[]): string[] {
   if (columns.length === 0) return []
   const guard = ({ number, name, type, fallback }: ColumnShape): string =>
@@ -69,7 +72,7 @@ export interface Hidden extends QualifiedName {
   readonly numbers: readonly number[]
   /** The whole table is hidden. */
   readonly isNew: boolean
-  /** The tenant column of a new sharded table. Empty for a new global table, which is replicated whole, and otherwise null. */
+  /** The tenant column of a new tenant table. Empty for a new global table, which is replicated whole, and otherwise null. */
   readonly column: string | null
 }
 

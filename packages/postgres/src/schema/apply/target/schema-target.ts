@@ -31,6 +31,10 @@ import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVer
 //
 // An order states a goal, so it can be repeated: a database that was down applies the versions that it missed, and one that
 // has an abandoned version undoes it. Streams are logical replication between the databases.
+//
+// The agent calls `check` for an order of the first stage, `reach` for the others, and `observe` to report the database's
+// state. An order's `version` is the wanted one, and `active` is the last that has passed the gate. Peers are the other
+// databases.
 
 /** The advisory lock of the one connection that changes the schema. */
 const WORK_LOCK = BASE_LOCKS + 5
@@ -44,6 +48,7 @@ export interface SchemaTargetOptions {
   readonly session: Session
   /** Makes the agent read the database's state again, after a change. */
   readonly changed: () => Promise<void>
+  /** What keeps incoming streams from advancing: rows that cannot be applied, or a stream that fails again and again. */
   readonly stalls?: Pick<Stalls, 'badRows' | 'failure'>
 }
 
@@ -52,6 +57,7 @@ export class SchemaTarget implements SubjectHandler {
   /** The current activity or wait, for the agent's status. */
   note: string | undefined
   readonly #options: SchemaTargetOptions
+  /** The checks that had to be skipped for the last version, which `observe` reports. */
   #unchecked: readonly string[] = []
   /** True between expand and the gate. If an incoming stream fails in that time, `observe` undoes the version. */
   #awaitsGate = false
@@ -107,6 +113,10 @@ export class SchemaTarget implements SubjectHandler {
     }, signal)
   }
 
+  /**
+   * Brings the database to the order's version and stage. It first undoes the pending versions that do not lead to that
+   * version, and then takes each missing version through expand, activate and contract, as far as the order allows.
+   */
   async #reach(context: SchemaContext, order: Order): Promise<void> {
     const { db, signal } = context
     const { stage, versions, active } = order
@@ -236,6 +246,7 @@ export class SchemaTarget implements SubjectHandler {
   }
 }
 
+/** Loads the plan of a version, which has the SQL steps of each stage. */
 async function planned({ versions }: Order, stored: StoredVersion, signal: AbortSignal): Promise<Version> {
   const text = stored.texts[PLAN_TEXT]
   if (text === undefined)

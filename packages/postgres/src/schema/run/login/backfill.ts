@@ -17,12 +17,14 @@ import type { Databases, Member } from './databases.ts'
 import { listedDelete } from './listed-delete.ts'
 import { ALL_NOTES, noteSql } from './noted.ts'
 
-// `meridian schema run` normally runs a migration tool's writes in every database while the application's writes are paused.
-// An update of a million rows would exceed that pause, so `--rows` sends such statements through this file instead.
+// `meridian schema run` normally runs a migration tool's writes in every database while the application's writes are paused. An
+// update of a million rows would exceed that pause, so with `--rows` the tool's sessions send such statements here instead.
+// Each statement first has a trial run, which is rolled back, to find out who owns its rows. Then it commits at each owner.
 //
-// The lead is the database that answers the tool's reads. A row's owner is the only database that may write it, which
-// triggers called the fence enforce. A restricted tenant must not reach certain regions, not even as a value in SQL text.
-// Streams are logical replication between the databases, and marks are numbered heartbeat rows in them.
+// The members are the regions' databases. The first is the lead, which answers the tool's reads. A row's owner is the only
+// database that may write it, which triggers called the fence enforce. A restricted tenant must not reach certain regions, not
+// even as a value in SQL text. Streams are logical replication between the databases, and marks are numbered heartbeat rows in
+// them: a subscriber that has a mark also has all that was committed before it.
 
 /** The most replication lag with which a database may run the tool's statements. */
 const AGE_MS_MAX = 2_000
@@ -31,6 +33,7 @@ const BY_KEY = 'Read the rows first, and change them one by one by their keys'
 
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', `with --rows, ${message}`)
 
+/** The ranges of tenants that a database owns. */
 const ownedBy = ({ state }: Member): KeyRange[] => union(state.copies.filter((copy) => copy.state === 'leading'))
 const lackedBy = ({ state }: Member): KeyRange[] => minus([EVERY_KEY], heldBy(state))
 
@@ -166,6 +169,7 @@ export class Backfill {
     return listed.limitedTo(await ask<string[]>(listed.valuesSql(isHeld)))
   }
 
+  /** Commits the statement in one owner. Then it sends a mark from there, for which `#catchUp` can wait in other databases. */
   async #runAt(owner: Member, begin: string, bytes: Buffer): Promise<Buffer[]> {
     if (owner !== this.#databases.members[0]) await this.#catchUp(owner)
     const wire = await this.#wireOf(owner)
@@ -191,6 +195,9 @@ export class Backfill {
   async #catchUp({ node, control, state }: Member): Promise<void> {
     const { lockWaitMs, clock } = this.#databases
     const wanted = Object.fromEntries(state.streams.map(({ source }) => [source, this.#marks.get(source) ?? 0]))
+    // This query lists the sources whose permanent (`steady`) stream has not brought the wanted mark, or no recent one. A
+    // stream's name contains the `term` of its row in `meridian.mark`. The query also has a row if replication skips a tenant
+    // (has set it aside) after a row that could not be applied.
     const behind = `select key from jsonb_each_text(${quoteText(JSON.stringify(wanted))}) where not exists (
         select from meridian.stream join meridian.mark on term = split_part(name, '_', 2)
         where document ->> 'kind' = 'steady' and document ->> 'source' = key and n >= value::int8 and wall_ms > meridian.now_ms() - ${AGE_MS_MAX})

@@ -20,13 +20,14 @@ import { connectWork } from '../journal.ts'
 import { isUndecided, LOGIN_LOCKS, readRecord } from '../record.ts'
 import { Wire } from '../wire.ts'
 
-// The connections of the migration login, through which `meridian schema run` runs a migration tool's transactions in all
-// databases of a keyspace (one application's tenants). This file locks out a second login, chooses the lead, the database
-// that answers the tool, and waits for replication before and during each pause of the application's writes.
+// The connections of one `meridian schema run`, which runs a migration tool's transactions in all databases of a keyspace (one
+// application's tenants). That run is called the login, because the tool logs in to it as to one PostgreSQL server. This file
+// locks out a second login, chooses the lead, the database that answers the tool, and waits for replication before and during
+// each pause of the application's writes.
 //
-// An agent manages each database. A database's copies are its ranges of tenants (keys): `leading` if it owns them,
-// `following` if it replicates them. A stream is logical replication between two databases, a mark is a heartbeat row in it,
-// and a barrier is the mark that follows a database's last write before a pause.
+// An agent is the process that manages a database. A database's copies are its ranges of tenants (keys): `leading` if it owns
+// them, `following` if it replicates them. A stream is logical replication between two databases, a mark is a heartbeat row in
+// it, and a barrier is the mark that follows a database's last write before a pause.
 
 const APPLICATION = 'meridian schema run'
 const ANSWER_MS_MAX = 30_000
@@ -37,7 +38,10 @@ const LAG_MS_MAX = 1_000
 const NEAR_MS = 5
 const PINGS = 4
 
-/** SQL: the barrier of this database, under the name `''`, and the last one that each stream has brought. */
+/**
+ * A subquery for the barriers that a database knows: its own, with the source `''`, and the last one that each permanent
+ * (`steady`) stream has brought. `meridian.mark` has the last mark of each, and `term` is the id in the stream's name.
+ */
 const BARRIERS = `(select coalesce(document ->> 'source', '') as source, barrier from meridian.mark
   left join meridian.stream on term = split_part(name, '_', 2) where term = '' or document ->> 'kind' = 'steady') marks`
 
@@ -144,6 +148,7 @@ export class Databases implements Disposable {
       ])
       const joined = [first, ...rest]
       const nodes = joined.map(({ node }) => node).toSorted()
+      // A database has a publication filter for each database that subscribes to it (`reader`), so an omitted one shows there.
       const missing = joined.flatMap(({ state }) => state.filters).find(({ reader }) => !nodes.includes(reader))
       if (missing !== undefined)
         throw new MeridianError('INVALID_ARGUMENT', `the database of ${missing.reader} is missing. Name all databases`)
@@ -225,7 +230,10 @@ export class Databases implements Disposable {
     }
   }
 
-  /** Waits until all owners have stopped their writes, and every stream has brought their last rows. */
+  /**
+   * Waits until every database has stopped its writes and sent a barrier, and every subscriber has received that same barrier.
+   * No row is then on its way. Meanwhile, it tells `waitsFor` what is still missing.
+   */
   async awaitBarriers(signal: AbortSignal, waitsFor: (why: string) => void): Promise<void> {
     const wait = waitSql(
       `not exists (select from ${BARRIERS} where barrier is null) or (select until_ms < meridian.now_ms() from meridian.migration)`,
@@ -262,6 +270,7 @@ export class Databases implements Disposable {
   }
 }
 
+/** Opens the control connection to a database, reads its state, and takes the advisory lock that excludes other logins. */
 async function join(address: DatabaseAddress, keyspace: string, signal: AbortSignal): Promise<Omit<Member, 'offset'>> {
   // With these keepalives, the server notices within seconds if the login's machine is gone, and releases its locks.
   const settings = { tcp_keepalives_idle: '5', tcp_keepalives_interval: '1', tcp_keepalives_count: '5' }
@@ -335,9 +344,11 @@ function whyNotReady(state: DatabaseState, lead: DatabaseState): string | undefi
   if (state.tables !== lead.tables) return `lists other tables than ${lead.node}`
   if (ownMark(state)?.barrier || !state.fenceRows.every(({ isOpen }) => isOpen))
     return 'has a range that takes no writes'
+  // A tenant is set aside when replication skips it, after a row that could not be applied.
   if (state.copies.some(({ refusal }) => refusal !== undefined)) return 'has set a tenant aside'
   for (const { name, source, kind, tables } of state.streams) {
     const [subscription, mark] = [subscriptionOf(state, name), markOf(state, name)]
+    // `tables` is a digest of table names. `unready` counts tables in their initial copy, and `missing` unsubscribed ones.
     if (kind !== 'steady' || tables !== state.tables || subscription?.unready !== 0 || subscription.missing > 0)
       return `still copies from ${source}`
     if (mark === undefined || mark.barrier !== null || state.nowMs - mark.wallMs > LAG_MS_MAX)

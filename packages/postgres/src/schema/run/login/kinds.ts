@@ -131,6 +131,7 @@ function addChildren(
   listed: readonly ShardedTable[],
   column: string,
 ): void {
+  // A link is a foreign key to a tenant table, and `tenant` is that table's tenant column. A key with SET NULL is no link.
   const linksOf = (table: Candidate): { table: Candidate; key: ForeignKey; tenant: string }[] =>
     table.foreignKeys.flatMap((key) => {
       const parent = named(candidates, key.target)
@@ -144,6 +145,7 @@ function addChildren(
       links.find(({ table, key }) => isRequired(table, key.columns)) ?? links.find(({ table }) => table.isNew)
     if (link === undefined) return
     const { table, key, tenant } = link
+    // `own` is set if the foreign key includes the parent's tenant column. The child then has a tenant column already.
     const [own, parent, [via = '']] = [
       key.columns[key.targetColumns.indexOf(tenant)],
       formatTable(key.target),

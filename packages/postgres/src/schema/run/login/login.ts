@@ -17,11 +17,13 @@ import type { CommitStep, Decide, Ended } from './transaction.ts'
 
 // The core of `meridian schema run`. Logical replication carries no DDL, so a migration tool such as Django's connects to a
 // temporary endpoint, the migration login, which runs each changing transaction in every region's database while the
-// application's writes are paused. This file has the state that all of the tool's connections share, and lets them make
-// changes one at a time.
+// application's writes are paused. This file has the state that all of the tool's connections share, and lets them make changes
+// one at a time, in turns.
 //
-// The first of `members` is the lead, which answers the tool. Afterwards the command records the result as a schema version
-// by a rollout, in which each database's agent checks and accepts the version.
+// The databases are the members. The first is the lead, which answers the tool, and the others are followers. The command calls
+// `open`, then `session` for each connection of the tool, and `release` when the tool has ended. Afterwards it records the
+// result as a schema version by a rollout, in which each database's agent (its managing process) checks and accepts the
+// version.
 
 export interface MigrationLoginOptions extends DatabasesOptions {
   /** The user's choices of how to distribute new tables. */
@@ -31,7 +33,8 @@ export interface MigrationLoginOptions extends DatabasesOptions {
   /**
    * Called before the first change. If it fails, that change fails too.
    *
-   * @param hold from then on, agents keep the check of each rollout waiting, until {@link MigrationLogin.release}
+   * @param hold takes an advisory lock in each database. Until {@link MigrationLogin.release}, the agents then let the check of
+   *   any rollout wait
    * @param found the schema before any change
    */
   readonly beforeChanges: (hold: () => Promise<void>, found: FoundSchema) => Promise<void>
@@ -60,8 +63,12 @@ export interface Names {
 }
 
 /**
- * The query for {@link Names}. Unless every database has every tenant (`$1`), a stable function counts as harmless only if it
- * is built in or written in C, because it may read rows that only some databases have.
+ * The query for {@link Names}. Its three parts find the harmless functions, the tenant and regional tables, and the replicated
+ * tables. `meridian.listed_table` has the tables that Meridian manages: `tenant_column` is empty for a global table (replicated
+ * whole), and NULL for a shared one (not replicated, but equal everywhere). OIDs below 16384 are built-in objects.
+ *
+ * Unless every database has every tenant (`$1`), a stable function counts as harmless only if it is built in or written in C,
+ * because it may read rows that only some databases have.
  */
 const NAMES = `
 select 'harmless' as kind, proname::text as name from pg_proc group by proname
@@ -150,7 +157,8 @@ export class MigrationLogin implements Disposable {
   }
 
   /**
-   * Keeps tenants at their present owners, for a backfill: from the first call on, no tenant can be moved. It also waits until no
+   * Keeps tenants in the regions that own them now, before a backfill writes there. The first call takes a turn, which runs
+   * `beforeChanges`, and the rollout that the command starts there keeps tenants from moving. Each call also waits until no
    * session pauses the writes.
    */
   async holdOwners(): Promise<void> {
@@ -162,6 +170,7 @@ export class MigrationLogin implements Disposable {
     return this.#options.onStep?.(step) ?? Promise.resolve()
   }
 
+  /** Chooses the kinds of the tables that a transaction has created. The transaction calls this just before its commit. */
   readonly decide: Decide = (db, before, hasRows) => {
     const made = this.decisions.filter(({ kind }) => kind === 'global').map(quoteTable)
     return decideKinds(db, before, this.#options.chosenKinds, new Set(made), hasRows)
@@ -216,6 +225,7 @@ export class MigrationLogin implements Disposable {
     })
   }
 
+  /** Runs once, before the first change: checks that all databases have the same tables, and calls `beforeChanges`. */
   async #begin(): Promise<void> {
     const { databases } = this
     await databases.awaitReady()

@@ -17,13 +17,19 @@ import type { Obstacles } from './rewrite.ts'
 import { SqlPrepared } from './sql-prepared.ts'
 import { Transaction } from './transaction.ts'
 
-// Routes the statements of one connection that a migration tool has made to `meridian schema run`. The tool sees one
-// PostgreSQL session, which lives in the lead, one of the regions' databases. But logical replication carries no DDL, so
-// changes must run in all databases, while the application's writes are paused.
+// Routes the statements of one connection that a migration tool has made to `meridian schema run`. The command's listener
+// speaks PostgreSQL's protocol with the tool, and calls a `ToolSession` for each statement. The tool sees one PostgreSQL
+// session, which lives in the lead, one of the regions' databases. But logical replication carries no DDL, so changes must run
+// in all databases, while the application's writes are paused. The login (`MigrationLogin`) is the state that all of the tool's
+// connections share. It gives them turns, so that only one changes the databases at a time.
 //
 // Example: `BEGIN; SET LOCAL lock_timeout = '1s'` runs in the lead alone. At a following ALTER TABLE, the session rolls back,
 // pauses writes, and repeats the SET in a transaction in all databases. With `--rows`, a backfill instead commits each plain
-// row change at once in the region that owns the rows. A restricted tenant is one that some regions must not have.
+// row change at once in the region that owns the rows. A restricted tenant is one that some regions must not have, and
+// `isWhole` means that every database holds every tenant.
+//
+// `Names` sorts the tables: `tenant` ones have rows of tenants, `streamed` ones are replicated, and `regional` ones may differ
+// by region. A session's `status` is that of ReadyForQuery: `I` (idle), `T` (in a transaction) or `E` (in a failed one).
 
 /** The settings that PostgreSQL reports with ParameterStatus when a client connects. */
 const REPORTED = [
@@ -225,9 +231,13 @@ export class ToolSession {
   }
 
   /**
-   * Routes a statement by its category (`way`): transaction control first, then statements that allow no transaction, then the
-   * backfill. Any other runs in the lead alone, or in all databases once a statement has needed the pause. A statement `isSeen`
-   * if it returns rows to the tool, and `fills` if it may write rows. `code` is the body of a DO block.
+   * Routes a statement by its category (`way`), in this order:
+   * 1. Transaction control. The category `mode` is SET TRANSACTION.
+   * 2. Statements that allow no transaction: `index` is CREATE INDEX CONCURRENTLY, and `upkeep` is maintenance such as VACUUM.
+   * 3. With `--rows`, plain reads and row changes, which go to the backfill.
+   * 4. Any other statement runs in the lead alone, until one needs the pause. From then on, all but reads run in all databases.
+   *
+   * A statement `isSeen` if it returns rows to the tool, and `fills` if it may write rows. `code` is the body of a DO block.
    */
   async #run(statement: Classified, encode: Encode, names: Names): Promise<Buffer[]> {
     const { way, sql, node } = statement
@@ -269,6 +279,8 @@ export class ToolSession {
         this.#toRepeat.push({ bytes, statement })
       return lead.send(bytes)
     }
+    // Rewrite the statement: a new column's DEFAULT now() must give existing rows the same time in all databases, and
+    // CONCURRENTLY cannot run in the transaction that the pause has begun.
     const text = withOneTime(statement, transaction.time) ?? (wasIdle ? withoutConcurrently(statement) : sql)
     await transaction.prepareFor(statement)
     if (way === 'read') return lead.send(encode(sql))
@@ -335,8 +347,9 @@ export class ToolSession {
   }
 
   /**
-   * Whether a statement needs a transaction in all databases. A read needs none if replication keeps its tables equal
-   * everywhere. Inside a transaction, tenants' rows must also be current, which only a pause ensures.
+   * Whether a statement needs a transaction in all databases. A write does, unless it would do nothing or be refused as
+   * read-only. A read does not if replication keeps its tables equal everywhere. But a read of tenants' rows inside a
+   * transaction must also be current, which only a pause ensures.
    */
   async #needsPause({ way, node, tables, isSeen }: Classified, names: Names): Promise<boolean> {
     const isOpen = this.status !== 'I'

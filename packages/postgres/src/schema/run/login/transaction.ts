@@ -36,22 +36,31 @@ import type { Written } from './written.ts'
 // Commits one transaction of a migration tool in every region's database or in none, for `meridian schema run`. If an ADD
 // COLUMN committed in us-east but not in eu-west, logical replication (the streams) from us-east to eu-west would stop.
 //
-// The application's writes are paused, and all databases run the same statements. The lead, the first member, answers the
-// tool. Before the commit, each database is settled: its publications, sequences and fence (Meridian's triggers, which here
-// note each written row) are adapted to the new tables. Differing rows are patched. Then each database's record in
-// `meridian.migration` gets a journal, from which the agent that manages the database replays a missed commit.
+// The databases are the members. The first is the lead, whose responses the tool gets, and the others are followers. Each has
+// one connection (a `Wire`) for the transaction, and a `control` connection outside it. `ToolSession`, which serves one
+// connection of the tool, creates a `Transaction` at the first statement that needs all databases, and then calls:
+// 1. `begin`: opens a record in each database's `meridian.migration`, which pauses the application's writes. It waits until the
+//    streams have delivered all rows, and then begins a transaction in each database, with replication switched off.
+// 2. `prepareFor` and `answer`, for each statement. The fence (Meridian's triggers, which normally check who may write a row)
+//    now notes each written row, so that the commit can compare these rows without scanning whole tables.
+// 3. `commit`: "settles" each database, which adapts its publications, sequences and fence to the new tables. It patches rows
+//    that differ between the databases, and stores a journal of the transaction in each record. Then all commit. If a database
+//    misses the commit, its agent (the process that manages it) replays the journal.
 //
 // Every round trip prolongs the pause. The lead may be far away, so questions about the catalog go to the nearest database.
 //
-// `isWhole` means that every database holds every tenant. Otherwise a table is split if the databases hold different rows of
-// it.
+// `isWhole` means that every database holds every tenant. Otherwise a table is "split" if the databases hold different rows of
+// it. `aside` wraps Meridian's own SQL, so that it runs without the tool's role and search path.
 
 /** The size limit for the statements and the patched rows of one transaction. */
 const JOURNAL_BYTES_MAX = 64 * 2 ** 20
 /** How long to wait, after the transaction, for the databases to accept writes again. */
 const REOPEN_MS_MAX = 5_000
 
-/** Each phase is reached in all databases before the next begins. Up to `finished`, any failure undoes the transaction. */
+/**
+ * Maps each phase to the next one. The comment on a line describes that next phase, which all databases reach before the
+ * transaction goes on. Up to `finished`, any failure undoes the transaction.
+ */
 const NEXT_PHASE = {
   pausing: 'paused', // No write runs, and streams have brought every row. The tool's statements run.
   paused: 'compared', // Fence, streams and sequences fit the new tables, and definitions and rows are equal.
@@ -85,7 +94,7 @@ export interface Ended {
   readonly expiry?: string
 }
 
-/** Finds the kinds of the tables that the transaction has made. */
+/** Chooses how each table that the transaction has created is distributed: as a tenant, global, shared or local table. */
 export type Decide = (
   db: Database,
   before: Before,
@@ -111,20 +120,26 @@ export class Transaction {
   hasWritten = false
   readonly #options: TransactionOptions
   readonly #id = newId()
+  /** Aborted when the pause exceeds its time limit, or the transaction ends. */
   readonly #limit = new AbortController()
   readonly #timer = new AbortController()
   readonly #begunMs: number
+  /** For the journal: each message that was sent, as base64, with the SQLSTATE of its error in the lead, or null. */
   readonly #steps: [string, string | null][] = []
+  /** For the journal: SQL that overwrites differing rows, with the databases that hold those rows. */
   readonly #patches: { readonly sql: string; readonly holders: readonly Member[] }[] = []
   /** The pending results that the commit awaits. Each rejects if a database has failed, or has not done as the lead did. */
   readonly #checks: Promise<unknown>[] = []
+  /** Tracks whether the tables that the statements use had equal rows in all databases, and refuses unsafe uses. */
   readonly #sources: Sources
   /** Caches, by {@link keyOf}, whether a statement names a split table, and whether its functions or triggers may run DDL. */
   readonly #statementCache = new Map<string, { readonly isSplit: boolean; readonly mayDefine: boolean }>()
   /** The sequences that all databases have restarted at the lead's next value, so that they generate the same ids. */
   readonly #restartedSequences = new Set<string>()
+  /** For each member, what its catalog said about tables and sequences when the transaction began. */
   #before: Promise<Before>[] = []
   #bytes = 0
+  /** What `begin` is still waiting for. The error reports this if the time limit passes. */
   #waitsFor: string | undefined = 'not every owner has stopped its writes and sent its last rows'
   #expiry: string | undefined
   /** What the fence currently notes about written rows. Undefined if that must be set before the next write. */
@@ -255,6 +270,8 @@ export class Transaction {
       for (const [name] of due) this.#restartedSequences.add(name)
       if (due.length > 0) sql.push(lendSql(due))
     }
+    // Notes are off where they could be incomplete, would cost more than a scan (`writesAll`: there is no WHERE), or would be
+    // compared with nothing. If some database lacks tenants, each note also records the row's tenant.
     const isUnnoted = prepared.mayDefine || statement.writesAll || databases.members.length === 1
     const noting = isUnnoted ? 'off' : databases.isWhole ? 'rows' : 'tenants'
     if (fills && noting !== this.#noting) {
@@ -299,6 +316,7 @@ export class Transaction {
     if (phase !== 'committing') await this.#options.onStep(phase)
   }
 
+  /** Checks deferred constraints, settles all databases, and then makes their rows equal. */
   async #settle(decide: Decide): Promise<{ decisions: Decision[]; compared: Compared[] }> {
     const { databases } = this.#options
     const lead = this.#wireOf(databases.members[0])
@@ -312,6 +330,7 @@ export class Transaction {
     const violation = errorIn(resultOf(constraints))
     if (violation !== undefined) throw violation
     await Promise.all(this.#checks)
+    // `doubts` has the tests that decide whether one database's rows of a table may overwrite those of the others.
     const doubts = await this.#sources.doubts((await this.#before[0]) ?? assertNever(), resultOf(used))
     const { decisions, found } = resultOf(settled)
     return { decisions, compared: await this.#compare(found, { ...doubts, timeZone }) }
@@ -470,6 +489,10 @@ export class Transaction {
     if (!this.isCommitting) void this.rollBack()
   }
 
+  /**
+   * Cleans up after a commit or a rollback: resets the connections, releases each database's record, and waits until its ranges
+   * of tenants (`meridian.shard`) accept writes again.
+   */
   async #end(ended: Omit<Ended, 'pauseMs'>): Promise<void> {
     const { databases, lead, onEnd } = this.#options
     const { members, clock } = databases

@@ -7,10 +7,10 @@ import type { Before } from '../enter.ts'
 import { lockedSql } from '../settle.ts'
 import { ALL_NOTES, relationSql } from './noted.ts'
 
-// `meridian schema run` runs a migration in every region's database, where `now()` or random ids can give different rows.
-// This file has the SQL to find the tables that the transaction has changed, to hash their rows for comparison, and to build
-// a patch that overwrites differing rows with one database's. Meridian's triggers note each written row in
-// `meridian.written`.
+// `meridian schema run` runs a migration in every region's database, where `now()` or random ids can give different rows. So
+// the databases are compared just before the commit. This file has the SQL to find the tables that the transaction has changed,
+// to hash their rows for comparison, and to build a patch that overwrites differing rows with one database's. During the
+// migration, Meridian's triggers record each written row in `meridian.written`. These records are the notes.
 
 /** A table managed by Meridian that the transaction may have changed, judged by the transaction's locks. */
 export interface Written extends QualifiedName {
@@ -38,8 +38,16 @@ const MAY_HAVE_ROWS = `exists (select from pg_class part left join pg_am on pg_a
   and relkind <> 'p' and (amname is distinct from 'heap' or pg_relation_size(part.oid) > 0))`
 
 /**
- * The query for {@link Written}. `$1` describes each table before the transaction, by OID, as `[relfilenode, number of columns,
- * is a partition, PostgreSQL's count of written rows]`. A new table's `relfilenode` equals its OID until the table is rewritten.
+ * The query for {@link Written}. It takes the tables that Meridian manages (`listed_table`), and that this transaction has
+ * locked for more than reading. For each, the lateral subqueries compute:
+ * - `parts`: the table and its partitions.
+ * - `is_new`: the transaction has created the table, or has made it a replicated one (`filled_table`).
+ * - `notes` and `counted`: the number of writes according to the triggers, and according to PostgreSQL's statistics. The notes
+ *   are trusted only if the two agree.
+ * - `is_rewritten`: some part has another file than before, or has become or ceased to be a partition.
+ *
+ * `$1` describes each table before the transaction, by OID, as `[relfilenode, number of columns, is a partition, PostgreSQL's
+ * count of written rows]`. A new table's `relfilenode` equals its OID until the table is rewritten.
  */
 const WRITTEN = `
 select c.oid::text, nspname as schema, relname as name, tenant_column as column,
@@ -87,6 +95,7 @@ const bucketOf = ({ key }: Written): string => (key.length === 0 ? '0::int8' : `
 export const inBucketsSql = (table: Written, buckets: readonly string[]): string =>
   `${bucketOf(table)} = any('{${buckets.join()}}')`
 
+/** A query for the digest of each bucket, as a JSON object. Comparing the results shows which buckets need a patch. */
 export const bucketsSql = (
   table: Written,
   condition: string,
