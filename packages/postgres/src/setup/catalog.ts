@@ -115,9 +115,11 @@ export interface Sharded extends ReplicatedTable {
 
 export const isSame = (a: QualifiedName, b: QualifiedName): boolean => a.schema === b.schema && a.name === b.name
 
+/** SQL for the schema and name of the relation with this OID, as JSON. */
 const named = (oid: string): string =>
   `(select json_build_object('schema', relnamespace_.nspname, 'name', rel_.relname) from pg_class rel_
     join pg_namespace relnamespace_ on relnamespace_.oid = rel_.relnamespace where rel_.oid = ${oid})`
+/** SQL for the names of a table's columns, from an array of their attribute numbers, in that order. */
 const columnsAt = (table: string, numbers: string): string =>
   `array(select attname from unnest(${numbers}) with ordinality u (number, place)
          join pg_attribute on attrelid = ${table} and attnum = number order by place)`
@@ -142,6 +144,10 @@ export const oidsOf = (names: string): string => `
 export const LISTED_IN_PARAMETERS = `select relation::regclass, tenant_column, position
   from unnest($1::text[], $2::name[]) with ordinality t (name, tenant_column, position), lateral (${oidsOf('array[t.name]')}) found (relation)`
 
+/**
+ * The query for {@link Column}. Like the three below, it is a subquery of `readRelations`, in which `c` is the table's
+ * `pg_class` row. The three branches for `sequence` look at the column's identity, its default, and its domain's default.
+ */
 const COLUMNS = `
   select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull", a.attidentity = 'a' as "isFixed",
          (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = a.attnum and a.attgenerated <> '') as generated,

@@ -15,8 +15,10 @@ const WAIT_MS = 3000
 
 /**
  * Lists the claimed indexes, if the move separates a tenant from the home: because the tenant leaves, or because the home does.
+ * The third argument is the result of the move: the home's new placement if it moves, the tenants that move (`changes`), and
+ * the ranges that stay.
  *
- * @param first the keyspace's first range, which has the global rows. Its owner is the home
+ * @param first the first range of tenants in the keyspace, which also has the global rows. Its owner is the home
  */
 export async function claimCosts(
   server: AskParts,

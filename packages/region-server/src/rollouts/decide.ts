@@ -5,10 +5,21 @@
 //   stay healthy for `soakMs`. Then the gate, a single commit, makes the version active. Before it, `revert` can undo it.
 // - `active`: targets serve the version, and remove nothing yet.
 // - `contract`: targets finish the version, and remove what only the former one needed.
+//
+// The record (`SubjectRecord`) has three versions: `active` has passed the gate, `next` is on its way there, and `wanted` is
+// the last one to reach. The stages repeat until `active` is `wanted`. `waves` lists the regions in order, and `wave` counts
+// those that have been told to expand. `without` lists the lost regions that the rollout passes over.
+//
+// A target gets an order, the request to reach a stage, and is then working, done, failed or silent (it does not report).
+// `rules.patienceMs` is how long the rollout waits for a silent target or region.
 import type { RolloutCounts, SurveyRegionResponse } from '@meridian/protocol'
 import { counted, cutText, keyspaceOfSubject, versionText } from '@meridian/topology'
 import type { RegionId, StoredVersion, SubjectRecord, Version } from '@meridian/topology'
 
+/**
+ * One region's report: how many targets are in each state, why some have failed or are silent, and which one could be the
+ * canary. `hasTexts` means that the region has stored all texts of the wanted version.
+ */
 export type Survey = Pick<SurveyRegionResponse, 'hasTexts' | 'canary' | 'failures' | 'silences'> & {
   readonly counts: RolloutCounts
 }
@@ -45,7 +56,10 @@ const orderedIn = ({ counts }: Survey): number => counts.done + counts.working +
 export const isBusy = ({ rules }: SubjectRecord, { surveys, silentMs }: Pick<Facts, 'surveys' | 'silentMs'>): boolean =>
   totalOf(surveys.values(), 'working') > 0 || (totalOf(surveys.values(), 'silent') > 0 && silentMs < rules.patienceMs)
 
-/** The next record of a running rollout. Undefined: wait. */
+/**
+ * Returns the next record of a running rollout, or undefined if it has to wait. It first accounts for regions that do not
+ * answer, then for failed targets, and advances the stage only when no target is busy.
+ */
 export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | undefined {
   const { stage, rules, wave, waves } = record
   const without = facts.unanswered.flatMap(({ region, isLost }) =>
@@ -72,6 +86,7 @@ export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | und
   if (isBusyNow) return undefined
 
   const hasSoaked = ordered === 0 || facts.calmMs >= rules.soakMs
+  // The rollout has waited long enough for what still blocks it after the soak, and now fails instead.
   const isTired = facts.calmMs >= rules.soakMs + rules.patienceMs
   const going = { ...record, note: '' }
   switch (stage) {
@@ -152,6 +167,9 @@ function throughGate(record: SubjectRecord, pending: readonly StoredVersion[]): 
   return { ...record, active: next, stage: removes ? 'active' : 'contract' }
 }
 
+/**
+ * Handles a failure: a failed check ends the rollout, a failed expand is reverted if the rules say so, and any other halts it.
+ */
 function failing(record: SubjectRecord, why: string): SubjectRecord {
   if (record.stage === 'check') return ended(record, 'failed', `the check of ${versionText(record.next)}: ${why}`)
   if (record.stage === 'expand' && record.rules.autoRollback) return reverting(record, why)
@@ -169,7 +187,10 @@ export function givenUp(record: SubjectRecord, note: string): SubjectRecord {
   return ended(isOpen ? { ...record, stage: 'active' } : record, 'aborted', note)
 }
 
-/** Ends a rollout. Targets go on following its last stage, so `active` stays: some may not have seen the gate yet. */
+/**
+ * Ends a rollout. Targets go on following its last stage. So the stage `active` is kept, because some targets may not have seen
+ * the gate yet, and nothing may be removed.
+ */
 export function ended(record: SubjectRecord, state: 'done' | 'failed' | 'aborted', note: string): SubjectRecord {
   return { ...record, state, note, next: record.active, stage: record.stage === 'active' ? 'active' : 'contract' }
 }

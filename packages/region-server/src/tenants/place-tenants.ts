@@ -1,8 +1,13 @@
-// Serves the API call behind `meridian tenant move`. An order names a tenant and its wanted placement: the owner region, the
-// standby regions, and the residency rule (the regions that may store it). A checked order becomes a goal, with the placement
-// before and after. This file checks the orders, previews their effects, and stores a job, which place-job.ts carries out. A
-// dry run (`validateOnly`) ends after the preview. The same call moves the home, the region that writes global rows such as
-// users. `giveWay` lets the event loop run between passes over many goals.
+// Serves the API call behind `meridian tenant move`, in a region server. An order names a tenant and its wanted placement: the
+// owner region, the standby regions, and the residency rule (the regions that may store it). A checked order becomes a goal,
+// with the placement before and after. This file checks the orders, previews their effects, and stores a job, which
+// place-job.ts carries out. A dry run (`validateOnly`) ends after the preview. The same call moves the home, the region that
+// writes global rows such as users.
+//
+// A keyspace is the tenants of one database, and a key is a tenant in encoded form. Placements are stored for ranges of keys,
+// and the first range (at `EMPTY_KEY`) has the global rows. `globalView` is this server's copy of the global tier, and the
+// `...Parts` types name the parts of the server that a function uses. `giveWay` lets the event loop run between passes over
+// many goals.
 import { hash } from 'node:crypto'
 import { asApplied, checkPermission, isRunning, toWireJob } from '@meridian/global'
 import type { JobRecord, JobStep } from '@meridian/global'
@@ -86,6 +91,7 @@ export async function placeTenants(
   if (tenants.length === 0) throw invalidField('tenants', 'no tenant is named')
   if (tenants.length > TENANT_ORDERS_MAX)
     throw new MeridianError('REQUEST_TOO_LARGE', `${tenants.length} tenants; a job takes at most ${TENANT_ORDERS_MAX}`)
+  // `asked` has the job's operation id, reason and requester. A dry run has none.
   const asked = validateOnly ? undefined : askedBy(request, call.caller)
   await server.ownership.catchUp(call.signal)
   const { keyspace, type } = tenantKeyspace(server, request.keyspace)
@@ -127,7 +133,12 @@ export async function placeTenants(
   return { ...answer, operation: toWireJob(await begin(server, checked, wanted, joined, call.signal)), obstacles: [] }
 }
 
-/** @throws MeridianError if an order is wrong, is not permitted, or parts tenants from the global rows */
+/**
+ * Turns the orders into goals, and checks them.
+ *
+ * @throws MeridianError if an order is wrong, is not permitted, or would leave a region with tenants but without the global
+ *   rows
+ */
 async function check(
   server: CheckParts,
   { keyspace, type }: TenantKeyspace,
@@ -159,7 +170,15 @@ async function check(
   return { keyspace, type, goals, changing, outcome, input: encodeGoals(type, goals), otherJobs }
 }
 
-/** What would change, what is against it now, and which transactions would be refused afterwards. */
+/**
+ * Describes what would change, and what stands in the way now (`obstacles`). It also asks the databases, in parallel, about:
+ * - `empty`: tenants without rows.
+ * - `mixed`: transactions that write both a tenant and global rows, and would be refused or need a two-phase commit.
+ * - `statements`: statements of real traffic that would be refused, or forwarded to another region.
+ * - `globalReferences` and `claims`: global rows that would reveal a tenant outside the regions of its residency rule. A claim
+ *   is a global row with the hash of a unique value.
+ * - `costs`: writes that would begin to wait for the home, in order to store their claims.
+ */
 async function preview(
   server: PreviewParts,
   checked: Checked,
@@ -197,7 +216,8 @@ async function preview(
 
 /**
  * Stores the job in the global tier. Every such commit compares and writes `LAST_PLACEMENT_KEY`, so no job overlooks another.
- * If one has begun since the check, `first` returns that job instead, and the loop compares their tenants, and tries again.
+ * `first` builds the job's first step. If another job has begun since the check, `first` returns that job instead. The loop
+ * then makes sure that the two share no tenant, and tries again.
  *
  * @throws MeridianError RANGE_BUSY if that job has one of these tenants
  */
@@ -250,6 +270,7 @@ export const runningJobs = ({ globalView }: Pick<ServerParts, 'globalView'>, key
     (job) => isRunning(job) && job.kind === PLACE_TENANTS && job.order['keyspace'] === keyspace,
   )
 
+/** Returns the tenants that these jobs are placing, each with its job. */
 export async function busyTenants(
   { globalStore }: Pick<ServerParts, 'globalStore'>,
   jobs: Iterable<OperationId>,

@@ -1,7 +1,11 @@
-// Assembles the process of a PostgreSQL proxy, which routes each session to the region that owns its tenant. It connects the
-// proxy to the map (which region owns which tenants), to the roles that may log in, to its certificate, and to monitoring.
-// `place` is this proxy's part of the configuration. Peers are the region's other proxies for the same databases, and siblings
-// are the processes that share this proxy's port. A side duty is background work whose failure does not end the process.
+// Assembles the process of `meridian postgres proxy`, which routes each session to the region that owns its tenant. It connects
+// the proxy to the map (which region owns which tenants, kept current by `router`), to the roles that may log in, to its
+// certificate, and to monitoring. Monitoring starts first. `serve` opens the port once the keyspace is known.
+//
+// `place` is this proxy's part of the configuration, and `reloaded.place` is that part after the latest reload. Its pool is the
+// databases that it serves, one in each region, each managed by an agent. Peers are the region's other proxies for that pool,
+// and siblings are the processes that share this proxy's port. A side duty is background work whose failure does not end the
+// process. The `meter` reports to the region's servers how long sessions have waited, and which statements they have run.
 import { MeridianClient } from '@meridian/client'
 import { certificateName, hostPort, privateFolder, serversOfRegion, splitHostPort } from '@meridian/deploy'
 import type { ProxyPlace } from '@meridian/deploy'
@@ -153,10 +157,12 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       keyspace: { ...keyspace, ownMembers: address.hosts.map(({ host, port }) => hostPort(host, port)) },
       users: () => listed().following(atHome),
       clientTls: certificate && { context: await certificate.ready(signal), isRequired },
+      // `to` is a database's `host:port` in the map. The configuration's `via` may name another address to connect to instead.
       wayTo: async (to) => ({
         via: reloaded.place.via?.[to],
         tls: (await tlsOf(address, splitHostPort(to).host)) || undefined,
       }),
+      // The proxy's own connections to a database log in with the role of that database's agent.
       credentialsAt: async (to) => {
         const dialled = reloaded.place.via?.[to] ?? to
         const agent =
@@ -165,6 +171,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       },
       peers,
       cancelAtSiblings: sharedPort.cancelAtSiblings,
+      // Counts the sessions and pending logins of the siblings.
       placesAtSiblings: () =>
         sharedPort.placesAtSiblings(Math.max(place.process?.of ?? 1, reloaded.place.process?.of ?? 1)),
       limits: {

@@ -39,6 +39,7 @@ export interface ReporterOptions {
   readonly keyspace: Pick<ServedKeyspace, 'name' | 'keyType'>
   readonly servers: readonly string[]
   readonly send: (server: string, report: ReportUsageRequest) => Promise<unknown>
+  /** Called with the rows of each report, for the proxy's own metrics. */
   readonly onRows: (rows: readonly UsageRow[]) => void
   /** The statements that a move of tenants could break. Undefined if they are not counted. */
   readonly statements?: () => Pick<SeenStatements, 'list'> | undefined
@@ -46,6 +47,7 @@ export interface ReporterOptions {
   readonly clock: Clock
 }
 
+/** The proxy calls `count` with the waits of its sessions. `run` sends the reports until the proxy stops. */
 export class UsageReporter implements ProxyMeter {
   readonly region: string
   readonly #options: ReporterOptions

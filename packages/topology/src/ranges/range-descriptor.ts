@@ -36,7 +36,7 @@ export type RangeStatus = (typeof RANGE_STATUSES)[number]
 export const FAILOVER_POLICIES = ['auto', 'manual'] as const
 export type FailoverPolicy = (typeof FAILOVER_POLICIES)[number]
 
-/** What a range wants of its replicas. A region that cannot bring it about comes as close as it can. */
+/** How many replicas a range's shards should have, and where. A region that cannot meet the policy comes as close as it can. */
 export interface ReplicationPolicy extends LoadPolicy {
   /** Replicas of each shard, in the owner region and in each standby region. Absent: see `replicasOf`. */
   readonly replicas?: number
@@ -90,8 +90,8 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
   /** The operation that wrote this record. While the range is moving or frozen, the transfer. */
   readonly operation: OperationId
   /**
-   * `region return` of this region gives the range back to it: the region was evacuated or lost while it owned the range.
-   * The same as `owner` once the range is back. Absent: nobody gets it back; records of 0.2.0 lack the field too.
+   * The region that owned the range when that region was evacuated or lost. `meridian region return` gives the range back to
+   * it. The same as `owner` once the range is back. Absent: nobody gets it back; records of 0.2.0 lack the field too.
    */
   readonly returnTo?: RegionId | undefined
   /**
@@ -102,11 +102,15 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
   readonly freezeId?: OperationId
   /** The same as `operation` while the range is frozen for a merge of its shards. Otherwise it means nothing. */
   readonly merging?: OperationId
-  /** Present from the commit of a merge until all regions of the range have the new shard. The bounds stay meanwhile. */
+  /**
+   * Present from the commit of a merge until all regions of the range have the new shard. The range's bounds do not change
+   * meanwhile.
+   */
   readonly merged?: MergedShards
   /**
-   * Its shards in key order, once the open range has been cut in two or joined with a neighbour. So a region that has missed
-   * such steps still makes the same page. Absent: only its pages know the shards.
+   * The range's shards in key order, once the open range has been cut in two or joined with a neighbour. From this list, a
+   * region that has missed such steps still builds the same page as the others. Absent: only the regions' pages know the
+   * shards.
    */
   readonly shards?: readonly NamedShard[]
   /**
@@ -121,9 +125,9 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
    */
   readonly losslessFrom?: Generation
   readonly losslessTo?: Generation
-  /** Where its data has been. Servers before 0.4.0 add nothing to it. */
+  /** The regions that have stored the range's data before. Servers before 0.4.0 add nothing to this list. */
   readonly formerRegions?: readonly FormerRegion[]
-  /** When it was decided; rises with the revision of the global tier. */
+  /** When this record was decided, by the hybrid logical clock. It rises with the revision of the global tier. */
   readonly stamp: Timestamp
 }
 

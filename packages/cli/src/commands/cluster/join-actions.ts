@@ -63,7 +63,10 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
   let contextLines: string[] = []
   let client: MeridianClient | undefined
 
-  /** The steps after the start share one client, which follows the map while the cluster's members change. */
+  /**
+   * The steps after the service's start share one client. It follows the map, the cluster's routing information, so it keeps
+   * working while the cluster's members change.
+   */
   const following = async (): Promise<MeridianClient> =>
     (client ??= opened.use(await connect(context, { need: 'map', follow: true })).client)
   const untilServed = (agent: DatabaseAddress): Promise<void> =>

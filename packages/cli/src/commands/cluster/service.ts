@@ -58,7 +58,8 @@ export const isServiceRunning = async (machine: ThisMachine): Promise<boolean> =
   (await runningService(machine)) !== undefined
 
 /**
- * Describes {@link startService} for a plan. The unit is written again each time, so that it starts the installation that was called.
+ * Returns the line that describes {@link startService} in the plan that the user confirms. The unit is written again each time,
+ * so that it starts the same installation of Meridian as the one that runs this command.
  *
  * @throws MeridianError INVALID_ARGUMENT if the unit could not reach a program or a file
  */

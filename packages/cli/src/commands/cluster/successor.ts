@@ -34,7 +34,10 @@ import type { ThisMachine } from './this-machine.ts'
 export const withOwnAddress = (text: string, { region, host, address }: ThisMachine): string =>
   withAddress(text, region, { name: host, address, listen: listenAddress(address) })
 
-/** The lost machine's address, unless this machine could not listen as that one did. @param peer any other machine */
+/**
+ * Chooses the successor's address: that of the lost machine, unless this machine could not listen on the address on which that
+ * one did. Then it takes the address from which it reaches `peer`, which is any other machine.
+ */
 export async function successorAddress(topology: Topology, lost: MachineId, peer: string): Promise<string> {
   const { address, listen } = placeOf(topology, nameOf(lost)).machine
   return listenAddress(listen) === listen ? address : await ownAddress(peer)
@@ -49,7 +52,7 @@ export async function checkLost(topology: Topology, lost: MachineId): Promise<vo
     throw new MeridianError('REGION_BUSY', `${machine.folder} still runs at ${machine.address}. Stop it for good`)
 }
 
-/** Makes room for this machine's etcd members, before they start. */
+/** Lets the surviving etcd clusters replace the lost members by this machine's empty ones. This runs before they start. */
 export async function admitSuccessor(context: CommandContext, topology: Topology, machine: ThisMachine): Promise<void> {
   const { region, host } = machine
   const hasData = ({ tier, name }: RenderedMember): boolean =>
@@ -83,7 +86,7 @@ const patiently = (context: OperationContext): OperationContext => ({
   timeoutMs: Math.max(context.timeoutMs, CHANGE_MS_MAX),
 })
 
-/** The servers of the other machines. The machine's own cannot start before these have made room for it. */
+/** The region servers of the other machines. This machine's own servers cannot start before these have admitted it. */
 export function survivingServers(topology: Topology, lost: MachineId): string[] {
   const { region, machine } = placeOf(topology, nameOf(lost))
   const own = serverAddresses(topology, region).filter((each) => splitHostPort(each).host === machine.address)

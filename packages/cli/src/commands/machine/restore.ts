@@ -68,6 +68,7 @@ async function planRestore(context: CommandContext, folder: string, options: Res
   if (before !== undefined && (options.address ?? before.address) !== before.address)
     misused(`the restore began at ${before.address}. For another address, first run "meridian machine reset"`)
   const backup = await readMachineBackup(folder, STATE)
+  // The backup's roster names the machine that ran `init`, such as `us-east/h1`.
   const [region = '', host] = backup.roster.first.split('/')
   const lost = { region: regionId(region), host }
   const databases = await Promise.all(
@@ -80,6 +81,7 @@ async function planRestore(context: CommandContext, folder: string, options: Res
   await checkServerPrograms({ witness: false })
   const topology = parseTopology(text, TOPOLOGY_FILE)
   const isAlone = machinesIn(topology).length === 1
+  // Without a majority, the global tier cannot admit this machine. The command then only restores the files.
   const staysDown = !isAlone && hasLostMajority(topology, machine)
   if (isAlone || handover !== undefined) checkPasswords(topology, { machine, text, handover }, databases)
   if (staysDown && withOwnAddress(text, machine) !== text)
@@ -92,6 +94,7 @@ async function planRestore(context: CommandContext, folder: string, options: Res
       await renewMachine(STATE, stored, machine, context.signal)
     })
     for (const database of databases) await renewPassword(database)
+    // `replaces` marks the restore as unfinished, until `finishJoin` has put this machine in the lost one's place.
     await asStateOwner(() => writeMachine({ ...machine, ...(!staysDown && { replaces: true }) }))
   }
   const carryOut = async (): Promise<SetupOutcome> => {
@@ -119,6 +122,7 @@ async function planRestore(context: CommandContext, folder: string, options: Res
   return { machine: nameOf(machine), address: machine.address, steps, carryOut }
 }
 
+/** Gets the topology and this machine's address: from the machine that `--from` names, or else from the databases. */
 async function findCluster(
   context: CommandContext,
   backup: MachineBackup,

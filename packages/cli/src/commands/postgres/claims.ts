@@ -93,7 +93,10 @@ function uuidAdvice(keyspace: string, states: readonly ClaimState[]): string[] {
   ]
 }
 
-/** Gives all databases the same settings, also if an earlier run was interrupted. */
+/**
+ * Merges the stored settings of all databases, applies the options, and stores the result in each. So the databases end up with
+ * the same settings even if an earlier run was interrupted. `wasOn` records that claims are on, or ever have been.
+ */
 async function change(all: readonly Database[], { on, off, exempt = [], include = [] }: ClaimsOptions): Promise<void> {
   const before = (await Promise.all(all.map(readClaimSettings))).filter((each) => each !== undefined)
   const states = (await Promise.all(all.map(readClaimStates))).flat()

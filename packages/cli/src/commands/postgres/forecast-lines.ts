@@ -1,7 +1,10 @@
 // Prints the forecast of `meridian postgres inspect`: which statements in pg_stat_statements Meridian would refuse, or forward
 // (run in another region, which has a copy of all tenants). A move gives a tenant another owner region. A restriction limits
-// the regions that may store a tenant, so some databases lack its rows. The home is the region that writes global rows. `Need`
-// in packages/postgres/src/forecast/need.ts lists what a statement can require of its database.
+// the regions that may store a tenant, so some databases lack its rows. The home is the region that writes global rows.
+//
+// A statement's `need` is what it requires of the placement of tenants, and `why` is the reason in words. The need
+// `rows-of-one-owner` means that it may write rows of any tenant, which must all have the same owner. The route `probed` means
+// that the proxy can ask all owners for the statement's rows. `review` has the updates that assign the tenant column.
 import type { Forecast, RankedStatement } from '@meridian/postgres/forecast'
 import { counted } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'

@@ -63,7 +63,10 @@ export async function rejoinAll(
     await restored.lock()
     await restoreSchema(false)
     await awaitSchema(context, client, plan)
+    // Prepared transactions remain from two-phase commits across regions. Each is committed or rolled back, as its origin has
+    // recorded.
     endedTransactions = await restored.endPreparedTransactions()
+    // Choose one copy of each range, and remove the replication that the backups contain. No row is deleted yet.
     await restored.keepNewest()
     await repeatErasures(client, keyspace, [...databases.values()], {})
   }
@@ -90,7 +93,7 @@ export async function rejoinAll(
   if (closed.length > 0) context.exitWith(EXIT_CODES.findings)
 }
 
-/** Waits until each region knows the restored version. One that does not would order its agent to migrate again. */
+/** Waits until each region knows the restored schema version. A region that does not would order its agent to migrate again. */
 function awaitSchema(context: CommandContext, client: MeridianClient, plan: RejoinPlan): Promise<void> {
   return persistently(context, async () => {
     const request = { kind: 'schema', name: plan.keyspace, withRegions: true, local: false }

@@ -125,6 +125,7 @@ function addList(group: Command): void {
         const silent = (await silentRegions(context, client)).filter((region) => used.has(region))
         const replicas = await replicaRows(context, client, ranges, silent)
         const ids = new Set(ranges.map(({ rangeId }) => rangeId))
+        // `unseen` are the open ranges whose present shards this client does not know yet, because the range is changing.
         const unseen = viewOf(client.router.map, place?.keyspace).unseen.filter((id) => ids.has(id))
         const lines = replicas.length === 0 && unseen.length > 0 ? [] : syncLines(replicas, context.terminal.layout)
         return {
@@ -216,7 +217,8 @@ function addSet(group: Command): void {
       const all = (await control.list(place.keyspace, false, call)).ranges
       if (all.length === 0) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${place.keyspace}`)
       const ranges = all.filter((range) => isIn(place, range))
-      // Standbys and the policy are two commits. So all is checked before the first.
+      // The command checks its input, then changes the standbys, and then the policy. Those are separate commits, so everything
+      // is checked before the first.
       checkRegionsKnown(
         router.map,
         [standbys, spares, followDemand].flatMap((each) => each ?? []),
@@ -240,6 +242,7 @@ function addSet(group: Command): void {
         }
       }
       const { keyspace } = place
+      // Gives each of these ranges the standbys that `listOf` returns for it, unless it has them already.
       const assign = (some: readonly RangeDescriptor[], listOf: (range: RangeDescriptor) => RegionId[]) =>
         change(
           some.filter((range) => (changed.get(range.rangeId) ?? range).standbys.join() !== listOf(range).join()),
@@ -269,6 +272,7 @@ function addSet(group: Command): void {
         const ofHome = [...others(first), ...kept]
         const listOf = (range: RangeDescriptor): RegionId[] =>
           range.rangeId === first.rangeId ? ofHome : others(range)
+        // If the change takes several commits, the first range has both its old and its new standbys until the last one.
         if (ranges.length > OWNERSHIP_BATCH_MAX)
           await assign([first], () => [...new Set([...first.standbys, ...ofHome])])
         await assign([...rest, first], listOf)

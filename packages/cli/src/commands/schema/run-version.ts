@@ -1,9 +1,11 @@
 // `meridian schema run` lets a migration tool, such as Prisma, change all databases directly. This file records the result in
 // the control plane as a new schema version. A rollout distributes a version to the agents, which each manage one database.
-// The new tables are known only when the tool has ended. Until then, no tenant may move, and no other rollout may begin. So
-// `begin` starts a rollout that has only the first stage, the check, just to keep those away. The agents let that check wait
-// while the `MigrationLogin` (the command's sessions in all databases) holds an advisory lock, so it also ends if the command
-// dies. `end` then rolls out the real version.
+//
+// While the tool runs, no tenant may move, and no other rollout may begin. A running rollout prevents both, but the new tables
+// are known only when the tool has ended. So there are two rollouts:
+// 1. `begin` starts a placeholder, which has only the first stage, the check. The agents let that check wait while the
+//    `MigrationLogin` (the command's sessions in all databases) holds an advisory lock. So it also ends if the command dies.
+// 2. `end` waits for the placeholder to end, and then rolls out the real version.
 import type { MeridianClient } from '@meridian/client'
 import { baselineOf } from '@meridian/postgres/migrations'
 import type { FoundSchema, MigrationLogin, Plan } from '@meridian/postgres/migrations'
@@ -29,6 +31,7 @@ export class RunVersion {
   readonly #context: CommandContext
   /** The tool's output must not be mixed with the stages of a rollout. */
   readonly #quiet: CommandContext
+  /** The keyspace's schema version and rollout, as last read from the control plane. */
   #present: Present
   /** The operation id of the check-only rollout that `begin` has started. */
   #check: string | undefined
@@ -116,8 +119,8 @@ export class RunVersion {
     checkOnly: boolean,
   ): ReturnType<typeof rollOut> {
     const { clock, signal, terminal } = this.#context
-    // The hint `run` keeps transfers away, and sends the version to all regions at once. `needsNoCheck` in
-    // packages/postgres/src/schema/run/await-login.ts explains what agents do with the values.
+    // The hint `run` keeps transfers away, and sends the version to all regions at once. An agent skips comparing its tables
+    // with the other databases if that hint is `hold`, or if its own tables have the digest in the hint `tables`.
     const hints = { run: checkOnly ? 'hold' : 'true', ...(tablesDigest !== undefined && { tables: tablesDigest }) }
     const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly, hints }
     for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * POLL_EVERY_MS, signal)) {

@@ -61,7 +61,8 @@ export async function runMigrationTool(
     note: (text) => terminal.note(text),
     beforeChanges: (hold, before) => version.begin(hold, before),
   })
-  // `isWhole`: every database has every tenant. `isLeadWhole`: at least the lead does, whose answers the tool gets.
+  // The members are the databases, and the tool gets the answers of one, the lead. `isWhole` means that every database has
+  // every tenant, and `isLeadWhole` that at least the lead does.
   const { members, pauseMs, defaults, isWhole, isLeadWhole } = login.databases
   const databases = members.map(({ node }) => node)
   const warning =

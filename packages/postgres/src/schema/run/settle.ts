@@ -41,7 +41,7 @@ import { interleaveOnly, returnSequences } from './sequences.ts'
 // through a foreign key. A global table is replicated whole, with tombstones that record deletes. Shared tables (equal
 // everywhere) and local tables are not replicated. The fence is the triggers that let only a row's owning region write it.
 //
-// `meridian.listed_table` lists all but the local tables: `tenant_column` is empty for a global table, and NULL for a shared
+// `meridian.listed_table` has the tenant, global and shared tables: `tenant_column` is empty for a global table, and NULL for a shared
 // one. `Before` is what the catalog said at the start of the transaction, which then switched Meridian's publications off.
 
 const IN_FAILED_TRANSACTION = '25P02'

@@ -60,7 +60,11 @@ export interface AdoptionPlan {
 const isOfRole = ({ code }: Finding): boolean =>
   ['rights', 'row-security', 'function', 'password-logged'].includes(code)
 
-/** What {@link adoptDatabases} would do. It changes nothing. */
+/**
+ * Returns what {@link adoptDatabases} would do, and changes nothing. It checks the members that have tables (`filled`), and
+ * chooses the source. For each member, it then sorts the findings into fixes, which become steps, and obstacles, which need a
+ * person.
+ */
 export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
   using connections = new Connections(adoption)
   const members = await findMembers(adoption, connections)
@@ -160,7 +164,10 @@ function limitsOf({ keyspace, tables }: Tables, keyType: KeyType | undefined): s
   ]
 }
 
-/** The findings about the privileges of the agent's role. Undefined while that role is missing, or may not connect. */
+/**
+ * The findings about the privileges of the agent's role, for which the check runs a second time as that role. Undefined while
+ * that role is missing, or may not connect.
+ */
 async function rightsOfAgent(
   { tables, onProgress }: Adoption,
   { db, agent, admin }: Member,

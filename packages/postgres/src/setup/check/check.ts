@@ -138,6 +138,7 @@ export async function check(
   }
 }
 
+/** Examines one database by itself: its server and role, each tenant table, each global table, and then all other objects. */
 async function inspect(db: Database, file: Tables, onProgress: OnProgress): Promise<Inspected> {
   const identity = await value<string>(
     db,
@@ -151,6 +152,8 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   const findings = [...(await eventTriggerFindings(db, replicated)), ...(await serverFindings(db))]
   const mayStream = findings.every(({ severity }) => severity !== 'refused')
   const read = [...replicated, ...file.shared]
+  // Meridian's sessions have only pg_catalog in their search path. If a function in an index or a partition key needs more,
+  // even reading the table fails, so the check ends here.
   const ofPaths = await pathFindings(db, read)
   findings.push(...ofPaths)
   if (ofPaths.length > 0 && (await failsWithoutPath(db, read))) return { ...withoutTables, findings }
@@ -261,7 +264,10 @@ function otherTables(
   ]
 }
 
-/** Compares the database `own`, which has the index `at` in `all`, with the other databases. */
+/**
+ * Compares the database `own`, which has the index `at` in `all`, with the other databases. It must be a database of its own,
+ * with the encoding and the columns of the first. Only one database may bring existing tenants, and so be "adopted".
+ */
 function differences(own: Inspected, all: readonly Inspected[], at: number): Finding[] {
   const same = all.findIndex(({ identity }) => identity === own.identity)
   if (same < at)

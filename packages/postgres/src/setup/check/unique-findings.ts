@@ -51,11 +51,17 @@ interface UniqueIndex extends Omit<ClaimedIndex, 'index'> {
   /** The position of its tenant table in the parameters, from 1. */
   readonly position: number
   readonly isDeferrable: boolean
+  /** Why this kind of index gets no claims, such as that it includes the tenant column. Null for an index that needs them. */
   readonly skipped: SkipCause | null
   /** Why its values cannot be claimed. */
   readonly obstacle: string | null
 }
 
+/**
+ * The query for {@link UniqueIndex}: all unique indexes and exclusion constraints of the tenant tables (`u`). Those in which
+ * rows of different tenants can conflict (`s`) may have an obstacle. `$1` has the tables' quoted names, and `$2` their tenant
+ * columns.
+ */
 const INDEXES = `select u.name, x.relname as "bareName", json_build_object('schema', nspname, 'name', c.relname) as table, position::int,
     not indimmediate as "isDeferrable", skipped, obstacle, ${claimedWritesSql('pg_index')}
   from (${uniqueIndexesSql(LISTED)}) u join (${LISTED}) listed using (relation) left join (${spanningIndexesSql(LISTED)}) s using (name)
@@ -79,7 +85,8 @@ export async function checkUniqueIndexes(
   const [claimedNow, choices] = [await claimedIndexNames(db), await choicesOf(db, file)]
   const stored = isInstalled ? await readClaimSettings(db) : CLAIMS_ON
   const settings = stored && withChoices(stored, choices)
-  // `hasGlobalRows` decides this at the installation. It needs privileges that the checking role may still lack.
+  // Claims need a home, which exists only if there are global rows: in a global table, or with NULL as their tenant.
+  // `hasGlobalRows` decides this at the installation, but needs privileges that the checking role may still lack.
   const hasHome =
     (file.global ?? []).length > 0 || tables.some(({ tenant, via }) => via === undefined && !tenant.notNull)
   const findings = tables.length === file.tables.length ? choiceFindings(choices, indexes, stored) : []
@@ -92,6 +99,7 @@ export async function checkUniqueIndexes(
     const cause = index.skipped ?? (!isClaimedNow && (await hasPlannedParent(db, table, index)) ? 'parent' : null)
     if (cause !== null) {
       skipped.push({ index: name, reason: SKIP_REASONS[cause] })
+      // `uuid` is a primary key with a generated UUID. It is still unprotected if the application supplies the values.
       if (cause === 'uuid') unclaimed.push({ index: name, reason: SKIP_REASONS[cause] })
       if (cause === 'exclusion') findings.push(unprotectedFinding(table, index, false))
       continue
@@ -140,7 +148,11 @@ function choiceFindings(
   })
 }
 
-/** Whether the index includes the foreign key of a child table, whose parent may still lack its tenant column. */
+/**
+ * Whether the index includes the foreign key (`via`) by which a child table will get its tenant from a parent row. Such an
+ * index needs no claims. The query above can miss that before the installation, when the parent may still lack its tenant
+ * column.
+ */
 async function hasPlannedParent(db: Database, table: Sharded, { bareName }: UniqueIndex): Promise<boolean> {
   if (table.via?.isPending !== true) return false
   const rule = (await readUniqueRules(db, table)).find(({ name }) => name === bareName)

@@ -35,6 +35,10 @@ interface TextKey extends QualifiedName {
   readonly hasRandomDefault: boolean
 }
 
+/**
+ * A query for the primary keys of the tenant tables that would get claims (`skipped is null`), and that consist of one text
+ * column which is no foreign key. `$1` has the tables' quoted names, and `$2` their tenant columns.
+ */
 const TEXT_KEYS = `select nspname as schema, x.relname as name, json_build_object('schema', nspname, 'name', c.relname) as table, attname as column,
     coalesce(pg_get_expr(adbin, adrelid) ~ '^[(]?[\\w.]*(random_uuid|uuid\\w*v[147]\\w*)[(][)]([)]::[a-z ]+)?$', false) as "hasRandomDefault"
   from (${uniqueIndexesSql(LISTED_IN_PARAMETERS)}) u join pg_index i using (indexrelid) join pg_class x on x.oid = indexrelid

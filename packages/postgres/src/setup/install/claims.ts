@@ -18,7 +18,10 @@ import { fenceSteps } from './install.ts'
 // row (one that every region replicates) that reserves the value for one tenant. Triggers on the tables with such claimed indexes
 // write the claims. The agent is the process that manages the database.
 
-/** Stores the settings. The database's agent then creates the triggers, and claims the existing values. */
+/**
+ * Stores the settings, as for `meridian postgres claims`. The database's agent then creates the triggers, and claims the
+ * existing values.
+ */
 export function switchClaims(db: Database, settings: ClaimSettings): Promise<void> {
   return withShortLockWait(db, [], async () => {
     await db.query(`set local lock_timeout = '10s'; ${storeClaimSettingsSql(settings)}`)
@@ -37,7 +40,10 @@ export async function streamClaims(db: Database): Promise<void> {
   await db.query('insert into meridian.listed_table values ($1, $2)', [quoteTable(CLAIMS), NO_TENANT])
 }
 
-/** Makes the list of claimed indexes and their triggers fit the schema. It fails if a table stays locked for a moment. */
+/**
+ * Makes the list of claimed indexes fit the schema, and then creates each missing or outdated trigger in a transaction of its
+ * own. The agent calls this. It fails if it cannot lock a table within a moment.
+ */
 export async function refreshClaimed(db: Database): Promise<void> {
   const refresh = async (): Promise<QualifiedName[]> => {
     await db.query('select from meridian.refresh_claimed()')

@@ -24,8 +24,9 @@ const HAS_STREAMS = `exists (
   where slot_name ~ '^meridian_[0-9a-f]{12}_')`
 
 /**
- * For each copied table and partition, a digest of what both ends of a stream must agree on: its name, place, columns,
- * types and constraints. It locks no table.
+ * SQL for a JSON object with a digest (shape) of each replicated table and partition. The digest covers what both ends of a
+ * stream must agree on: the table's name, partition bound, parents, columns, types and constraints. `used` collects the
+ * user-defined types of the columns, also those inside arrays, domains and composite types. The query locks no table.
  */
 const SHAPES = `(
   with recursive used (relation, type) as (
@@ -67,7 +68,7 @@ const BEFORE = `jsonb_build_object('shapes', ${SHAPES},
   'modes', (select coalesce(jsonb_object_agg(t.oid, tgenabled), '{}') from pg_trigger t join pg_proc p on p.oid = tgfoid
             where tgenabled in ('R', 'A') and pronamespace = 'meridian'::regnamespace))`
 
-/** The reasons of a rewrite, as PostgreSQL numbers them. */
+/** Bits of `pg_event_trigger_table_rewrite_reason()`: SET LOGGED or UNLOGGED (1), a column default (2), and a new type (4). */
 const REWRITE = { persistence: 1, newValues: 2 | 4 }
 
 /** The commands for which the state is compared. Other commands are too frequent for that, as on temporary tables. */
@@ -76,8 +77,16 @@ const ALTERS = `'ALTER TABLE', 'ALTER TYPE', 'ALTER DOMAIN', 'ALTER SCHEMA', 'DR
 const EVENTS = ['start', 'end', 'drop', 'rewrite']
 
 /**
- * SQL that creates the guard. Its function also runs in superusers' sessions. So it belongs to a superuser, and reads
- * nothing that Meridian's own role could replace.
+ * SQL that creates the guard. One function serves four events, and raises an error if it finds a `changed` replicated table:
+ * - `ddl_command_start` saves {@link BEFORE} in the setting `meridian.shapes`. It also catches DROP INDEX CONCURRENTLY of a
+ *   replica identity, by the text of the query.
+ * - `table_rewrite` catches a rewrite that gives rows new values, or makes the table unlogged.
+ * - `sql_drop` catches a dropped column, and a dropped trigger of Meridian, as when the table itself is dropped.
+ * - `ddl_command_end` catches, after a CREATE, a new partition or inheritance child. After one of {@link ALTERS}, it compares
+ *   the saved state with the present one, and restores the modes of Meridian's triggers.
+ *
+ * The function also runs in superusers' sessions. So it belongs to a superuser, and reads nothing that Meridian's own role
+ * could replace.
  */
 const guardSql = (keyspace: string): string => `
 create function meridian.guard_ddl() returns event_trigger language plpgsql

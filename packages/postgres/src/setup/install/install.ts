@@ -70,8 +70,14 @@ export async function install(db: Database, tables: Tables, options: InstallOpti
 }
 
 /**
- * Plans the installation. Each table has its own transaction, because a single one would hold one lock while it waits for
- * the next.
+ * Plans the installation, as steps in this order:
+ * 1. Create or upgrade the schema `meridian`.
+ * 2. Add the triggers to each replicated table. Child tables come last, and first get their tenant column.
+ * 3. Create the event triggers that refuse DDL in a single region.
+ * 4. Record the tables, and mark the installation as complete.
+ * 5. Where it is safe, let the triggers for a changed tenant fire only for `UPDATE OF` that column, which costs less.
+ *
+ * Each table has its own transaction, because a single one would hold one lock while it waits for the next.
  */
 export async function installSteps(db: Database, file: Tables, options: InstallOptions): Promise<Step[]> {
   const { keyType, adopt } = options
@@ -84,6 +90,7 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
   }
   const insertInstallation = `insert into meridian.installation (version, keyspace, key_type)
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
+  // For `adopt`: one row of the fence's table that spans all tenants and has no shard id, so all of them are unclaimed.
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(homeTenant(keyType))}, 1);`
   const settings = before === undefined ? options.claims : await readClaimSettings(db)
@@ -120,6 +127,8 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
           TABLE_GUARDS_SQL,
         ),
       ]
+  // If there are global rows, two of Meridian's own tables are replicated too: the tombstones, which record deleted global
+  // rows, and the claims, if they have ever been on.
   const hasTombstones = await hasGlobalRows(db, file)
   const copied = copiedTables({ ...file, hasTombstones, hasClaims: hasTombstones && claims?.wasOn === true })
   const children = await childPlans(db, file.tables)
@@ -135,11 +144,12 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
   ]
   const texts = (all: readonly string[]): string => `unnest(array[${all.map(quoteText).join(', ')}]::text[])`
-  // An upgrade changes triggers, so forget the recorded state of the tables. Otherwise the agent could take that for a change by
-  // hand, and distrust the replicated rows until they are compared. But the agents of the previous release can no longer connect
-  // to compare them.
+  // An upgrade changes triggers, so forget the recorded state of the tables. Otherwise the agent could take that for a change
+  // by hand, and distrust the replicated rows until they are compared. That comparison needs the other regions' agents, which
+  // cannot connect while they run the previous release.
   const forgetTableStates = before?.isOutdated ? 'delete from meridian.seen;\n' : ''
-  // The choices commit together with the list of tables, so the agent never claims an exempt index of a new table.
+  // The tables file's choices of which indexes get claims commit together with the list of tables, so the agent never claims an
+  // exempt index of a new table.
   const storeChoices = claims && file.claims ? `${storeClaimSettingsSql(claims)}\n` : ''
   steps.push({
     title: 'record the tables',
@@ -176,6 +186,7 @@ export async function fenceSteps(
 export const allTriggerSql = (db: Database, keyType: KeyType, table: ShardedTable): Promise<string[]> =>
   missingTriggerSql(db, keyType, table, [])
 
+/** Returns the statements that drop a table's outdated triggers, and create the missing ones. `parts` is from `partsOf`. */
 async function missingTriggerSql(
   db: Database,
   keyType: KeyType,
@@ -217,7 +228,10 @@ async function missingTriggerSql(
   ]
 }
 
-/** The table, and then its partitions at all levels. */
+/**
+ * Reads the table, and then its partitions at all levels, each with the names of its triggers. `admitsGlobal` means that the
+ * triggers handle rows without a tenant, and `callsAdmit` that a trigger's WHEN condition calls `meridian.admit`.
+ */
 function partsOf(
   db: Database,
   table: QualifiedName,

@@ -35,10 +35,11 @@ const AGENT_END_MS = 5_000
 const FENCE_SEQUENCE = /^((open|until|lease)_\d+|layout_floor)$/
 
 /**
- * The reasons not to uninstall, which `--force` overrides. Without its fence, a database takes writes for all the rows that
- * it has.
+ * Returns the reasons not to uninstall, which `--force` overrides: the database still has streams, has rows that it does not
+ * own, or has the list of transactions that a failover has lost. Without its fence, a database takes writes for all its rows.
  *
- * @param leaving the databases that leave with this one. A former standby may keep its outdated rows if their owner is among them
+ * @param leaving the databases that are uninstalled with this one. If this one owns nothing, as a former standby, it may keep
+ *   its outdated rows as long as their owner is among them
  */
 export async function uninstallObjections(db: Database, leaving: readonly Database[] = []): Promise<string[]> {
   const installation = await findInstallation(db)
@@ -115,6 +116,8 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
   // An adoption that has stopped before the installation has left only the empty schema and the role.
   if (!(await hasInstallation(db))) return (await findOriginalState(db)) === undefined ? [] : [await dropSchema(db)]
   const keyType = (await findInstallation(db))?.keyType
+  // Find Meridian's triggers on the application's tables. Those that fill a child's tenant column (`follow_parent`) are left to
+  // the steps of child tables. `ORIGINAL_NAME` is a function's name, also for the numbered copies that Meridian generates.
   const fenced = await rows<QualifiedName & { triggers: string[] }>(
     db,
     `select n.nspname as schema, c.relname as name, array_agg(t.tgname::text order by t.tgname) as triggers
@@ -167,7 +170,8 @@ async function dropSchema(db: Database): Promise<Step> {
     )
     return ids.length === 0 ? [] : [`drop ${kind} ${ids.map(({ id }) => id).join(', ')};`]
   }
-  // These functions refer to a table, and the triggers of tables refer to other functions.
+  // These functions depend on a table, so they are dropped before the tables. The others come after, because the tables'
+  // triggers depend on them.
   const isFirst = (name: string): boolean =>
     ['open_token', 'next_mark', 'await_news', 'apply_news', 'assign_claim', 'follow_value', 'settle_claim'].includes(
       name,
