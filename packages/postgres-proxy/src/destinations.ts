@@ -1,11 +1,12 @@
-// Answers the question that precedes every transaction: which database owns this tenant, and may it be used now? `proxy.ts`
-// creates one `Destinations` for all its sessions, so this class also holds the caches and connections that they share.
+// Answers the question that precedes every transaction: which database owns this tenant, and may it be used now? The proxy has
+// one `Destinations` for all sessions of its keyspace (one application's tenants), so this class also holds the caches and
+// connections that they share.
 //
 // The map, which comes from the control plane, assigns ranges of keys (encoded tenants) to databases, and may be stale. So the
 // proxy also polls each database's fence, its own record of the shards (parts of ranges) that it owns. Each poll renews a read
-// lease on each shard: the proxy's right to use it for a short time. A watch (`fence-watch.ts`) is the connection that polls. A
-// token orders the successive owners of a shard. A freeze stops a shard before a move, and waits until the proxies have given
-// their leases up. The home is the database that owns the global tables.
+// lease on each shard: the proxy's right to use it for a short time. A watch is the connection that polls. A token orders the
+// successive owners of a shard. A freeze stops a shard before a move, and waits until the proxies have given their leases up.
+// The home is the database that owns the global tables. An agent is the Meridian process that manages one database.
 
 import { randomInt } from 'node:crypto'
 import { systemClock } from '@meridian/loop'
@@ -40,15 +41,19 @@ const WHY: Readonly<Record<NoRouteReason, string>> = {
 
 const NO_MAP = 'the proxy has no map, and the database of its region does not serve the tenant'
 
-/** A running transaction, which is told when its right to use its database may have ended. `session/permit.ts` implements it. */
+/** A running transaction, which is told when its right to use its database may have ended. */
 export interface Running {
   readonly server: ServerConnection
   /** Called when the map or a read lease may have changed. */
   review(): void
+  /** Called when the database demands that the transaction be rolled back. */
   lose(why: string): void
 }
 
-/** The database that owns a range of keys. `region` and `leader` are absent while the proxy has no map. */
+/**
+ * The database that owns the keys from `start` to `end`, at `clientAddress` (`host:port`). `frozen` is set during a freeze.
+ * `region` and `leader` (the database's agent) are absent while the proxy has no map.
+ */
 export type Destination = Pick<Route, 'start' | 'end' | 'token' | 'frozen'> &
   Partial<Pick<Route, 'region' | 'leader'>> & { readonly clientAddress: string }
 
@@ -56,33 +61,45 @@ export type Destination = Pick<Route, 'start' | 'end' | 'token' | 'frozen'> &
 export interface Reading {
   /** The database's address. Undefined until the map names one. */
   readonly address: string | undefined
-  /** When this became the reading database. Before that, writers waited for another. */
+  /**
+   * When this database replaced another as the reading database. Reads here must see all commits from before that time, which
+   * may have waited only for the former one to apply them.
+   */
   readonly sinceMs: number
 }
 
 /** Where the tenants of one keyspace are, and the read leases there. Shared by its sessions. */
 export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
-  /** Identifies this process in the databases. See `PROXY_SESSIONS`. */
+  /**
+   * Identifies this process in the databases. Each watch holds an advisory lock with this id, and each session records it. If
+   * the lock disappears, the agent takes this proxy for lost, and ends its sessions.
+   */
   readonly proxyId: number = randomInt(2 ** 31)
-  /** Rises whenever the routes change. */
+  /** Rises whenever the routes change, so that sessions can tell whether a route that they have cached is still valid. */
   version = 0
   /** How many statements were sent to a new owner during a move, and wait there for its fence to open. */
   ahead = 0
-  /** The settings that name the tenant. */
+  /** The names of the settings by which a session chooses its tenant: `meridian.key`, and perhaps the application's own. */
   keyNames: KeyNames
+  /** Each database's user-defined types. Their OIDs differ, and are translated when a session changes its database. */
   readonly typeLists = new TypeLists()
+  /** The tables, views and functions, by which the proxy finds out which tenants a statement touches. */
   readonly catalog: SharedCatalog
+  /** The outcomes of replays, in which the proxy rolls a transaction back and runs it again in its tenant's database. */
   readonly replayStatistics = new ReplayStatistics()
+  /** Asks the owners to write their present LSN into their replication streams, to prove quickly that a copy is current. */
   readonly receipts: Receipts = new Receipts(this)
   /**
-   * Connections for the commits that write both a tenant and global rows (see `session/mixed-commit.ts`). They stay open,
-   * because a login to a distant database takes longer than the whole commit.
+   * Connections for committing a transaction that writes both a tenant and global rows, in two databases. They stay open for a
+   * minute, because a login to a distant database takes longer than the whole commit. They log in with the proxy's own role.
    */
   readonly commitConnections = new OwnConnections('meridian commits', 60_000, 'proxy')
   /** Connections for probes, the queries that find which tenants a statement can reach. */
   readonly probes = new OwnConnections('meridian probes', 30_000)
+  /** When each read lease was last used, so that idle ones can be given up before a move. */
   readonly unused = new UnusedLeases()
+  /** Which databases the sessions use, so that the others need not be polled. */
   readonly watchUse = new WatchUse()
   /** The key whose owner also owns the global tables. */
   readonly homeKey: Key
@@ -94,13 +111,20 @@ export class Destinations implements Disposable {
   #leaving: Set<Key> | undefined
   /** The monitoring connection to each database, by address. */
   readonly #watches = new Map<string, FenceWatch>()
+  /**
+   * The credentials with which a watch could not log in. `keysFor`, a session's source of SCRAM keys, stands for its password.
+   */
   readonly #refusedKeys = new WeakSet<ServerLogin['keysFor']>()
   readonly #links = new Map<string, Link>()
   readonly #measuredFrom: string | undefined
   #reading: Reading = { address: undefined, sinceMs: -Infinity }
+  /** The `version` for which `#reading` was computed. */
   #readingVersion = -1
 
-  /** @param measuredFrom the proxy's region, if it measures its links */
+  /**
+   * @param measuredFrom the proxy's region, if it measures the round trip to each database
+   * @param seen counts the statements that depend on where tenants live, to forecast what a move would break
+   */
   constructor(
     keyspace: ServedKeyspace,
     routes: Routes,
@@ -116,6 +140,7 @@ export class Destinations implements Disposable {
     this.#routes = routes
     this.#unsubscribe = routes.subscribe((starts) => {
       this.version++
+      // `starts` are the first keys of the shards that have changed in the map. It is undefined if any may have.
       this.#leaving = starts && new Set([...(this.#leaving ?? this.#allStarts()), ...starts])
       this.#wake()
       onMapChange()
@@ -138,14 +163,17 @@ export class Destinations implements Disposable {
     if (!found.ok) return WHY[found.reason]
     const { route } = found
     if (!hasDatabase(route)) return 'its leader is no agent of a PostgreSQL database'
-    // Two things override a freeze in the map: an operator has forced the fence open in an emergency, or the database has asked
-    // to let the waiting transactions begin, to resolve a deadlock (see `held-admission.ts`).
+    // Two things override a freeze in the map. `isForced`: an operator has forced the fence open in an emergency. `admits`: the
+    // database has asked to let the waiting transactions begin for a moment, because a running one may be waiting for them.
     const watch = route.frozen === true ? this.#watches.get(route.clientAddress) : undefined
     const isOpen = watch?.isForced(this.routedKey(key)) === true || watch?.admits(this.routedKey(key)) === true
     return isOpen ? { ...route, frozen: false } : route
   }
 
-  /** Returns the key by which a session is routed. One without a tenant gets a key of the proxy's region, if that owns any. */
+  /**
+   * Returns the key by which a session is routed. One without a tenant gets a key that the proxy's region owns, or else the
+   * first key of the keyspace. `Routes.homeKey` makes that choice, and is not the `homeKey` of this class.
+   */
   routedKey(key: Key | undefined): Key {
     if (key !== undefined) return key
     const own = this.#isUnmapped ? this.#allStarts().find((start) => this.#inOwnFence(start) !== undefined) : undefined
@@ -178,7 +206,10 @@ export class Destinations implements Disposable {
     return this.#watches.get(address)?.copy
   }
 
-  /** The regions that own tenants and have a database now, each with the address of that. */
+  /**
+   * The regions that own tenants and have a database now. Each has that database's `address`, one `key` that it owns, and
+   * `holdsAll` if it is the owner or a standby of every tenant.
+   */
   get owners(): (OwnerRegion & { readonly address: string })[] {
     return (this.#routes.owners?.(this.keyspace.name) ?? []).flatMap((owner) => {
       const found = this.find(owner.key)
@@ -186,7 +217,7 @@ export class Destinations implements Disposable {
     })
   }
 
-  /** Whether one of the `owners` lacks some tenants. Each read asks this, so it looks up no address without a need. */
+  /** Whether one of the `owners` lacks some tenants. Each read asks this, so it avoids building that list. */
   get hasPartialOwner(): boolean {
     const owners = this.#routes.owners?.(this.keyspace.name) ?? []
     return owners.some(({ holdsAll, key }) => !holdsAll && typeof this.find(key) !== 'string')
@@ -222,11 +253,12 @@ export class Destinations implements Disposable {
     if (watch === undefined || lease === undefined) return undefined
     this.unused.used(lease.start)
     if (!(lease.isOpen || watch.admits(key)) || !isValid(lease)) return undefined
+    // While waiting transactions are admitted, a connection stays held if its last transaction has itself delayed the freeze.
     if (server !== undefined && watch.admission.excludes(server)) return undefined
     if (compareTokens(lease.token, token) >= 0) return lease
     if (lease.token.generation === token.generation && (watch.isForced(key) || watch.admits(key))) return lease
-    // A token's generation rises with each change of owner or bounds. An older one is accepted if no failover has happened
-    // since.
+    // A token's generation rises with each change of owner or bounds. A lease of an older generation is accepted if no failover
+    // has happened since: `losslessSince` is the generation from which on the key has seen none.
     const since = this.#routes.losslessSince?.(this.keyspace.name, key) ?? token.generation
     return since <= lease.token.generation && lease.token.generation < token.generation ? lease : undefined
   }
@@ -241,8 +273,9 @@ export class Destinations implements Disposable {
     this.watchUse.used(address)
     const known = this.#watches.get(address)
     if (known?.refusedKeys !== undefined) this.#refusedKeys.add(known.refusedKeys)
-    // A watch logs in with some session's credentials. If those were refused, a session with other credentials replaces the
-    // watch at once, without the usual pause, so that one outdated password does not keep everybody from the database.
+    // A failed watch is normally replaced only after a short pause (`isSpent`). It may have logged in with some session's
+    // credentials. If those were refused, a session with other credentials replaces the watch at once, without the usual pause,
+    // so that one outdated password does not keep everybody from the database.
     const mayDoBetter = known?.refusedKeys !== undefined && !this.#refusedKeys.has(login.keysFor)
     if (known?.isSpent === false && !mayDoBetter) return known
     const link = this.link(address)
@@ -250,6 +283,7 @@ export class Destinations implements Disposable {
     const watch: FenceWatch = new FenceWatch(address, login, this.keyspace, this.proxyId, {
       onPing: this.#measuredFrom === undefined ? undefined : (...ping) => link.note(...ping),
       onChange: () => {
+        // Without a map, the routes come from the fence, and so change with it.
         if (this.#isUnmapped) this.version++
         this.#wake()
       },
@@ -261,7 +295,8 @@ export class Destinations implements Disposable {
           .find(({ server }) => server.address === address && server.processId === processId)
           ?.lose('the transaction has held up a freeze of its range, or the stream from another region'),
     })
-    // A watch that has lain unused since its failure says nothing about the time in between.
+    // Keep the time of the database's last answer, so that an outage is measured from its start. After an old failure, start
+    // anew: nobody has tried the database in between, so it may have been up.
     if (known?.hasFailedRecently === true) watch.heardAtMs = known.heardAtMs
     this.#watches.set(address, watch)
     return watch
@@ -293,13 +328,17 @@ export class Destinations implements Disposable {
         this.watch(address, login)
   }
 
-  /** Stops polling the other regions' databases that no session uses, so that global writes need not wait for them. */
+  /**
+   * Stops polling the other regions' databases that no session uses. A write to a global table waits until every polled database
+   * has applied it, so a needless watch slows those writes down.
+   */
   closeUnusedWatches(): void {
     const [unused, home] = [this.watchUse.unused(), this.find(this.homeKey)]
     if (typeof home === 'string' || this.#isUnmapped) return
     for (const address of unused) {
       const watch = this.#watches.get(address)
-      // A failed watch remembers since when its database has been silent.
+      // Keep the watches of the reading database and the home. Keep a failed one too: it remembers when its database last
+      // answered.
       if (address === this.reading.address || address === home.clientAddress || watch?.failure !== undefined) continue
       watch?.close()
       this.#watches.delete(address)
@@ -374,6 +413,8 @@ export class Destinations implements Disposable {
    * that were given up are polled for again first.
    */
   #admitHeld(watch: FenceWatch): void {
+    // An admission goes from `closed` to `preparing` (polling for the leases) to `open`, and closes after one turn of the event
+    // loop.
     if (watch.admission.state !== 'closed') return
     watch.admission.state = 'preparing'
     for (const start of this.#leaving ?? watch.starts) if (watch.leaseOf(start)?.isLeaving === true) watch.poll(start)
@@ -390,6 +431,7 @@ export class Destinations implements Disposable {
 
   /** Releases the idle leases on shards that are frozen or have moved. That spares the freeze a round trip to this proxy. */
   #releaseLeaving(): void {
+    // Release nothing while a database admits waiting transactions, because they need these leases.
     if (this.#watches.values().some(({ admission, failure }) => admission.state !== 'closed' && !failure)) return
     for (const start of this.#leaving ?? this.#allStarts()) {
       const found = this.find(start)
@@ -397,10 +439,12 @@ export class Destinations implements Disposable {
       for (const [address, watch] of this.#watches) {
         const lease = watch.leaseOf(start)
         if (lease?.start !== start) continue
+        // A lease is leaving if the map shows its shard as frozen or in another database. Its last user then releases it.
         lease.isLeaving =
           typeof found !== 'string' &&
           (found.frozen === true || found.clientAddress !== address) &&
-          // The fence may be ahead of the map, or not have the split that leaves the other tenants here.
+          // Keep a lease whose token is newer than the map's, because the map is then stale. Also keep one that reaches beyond
+          // the map's shard: the fence has not seen that split yet, and the lease also covers tenants that stay here.
           compareTokens(lease.token, found.token) <= 0 &&
           compareEnds(lease.end, found.end) <= 0
         if (lease.isLeaving && lease.users === 0) watch.release(lease)

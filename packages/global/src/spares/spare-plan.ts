@@ -4,27 +4,29 @@
 import { mayHold, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
 import type { Assignment, KeyspaceName, RangeDescriptor, RegionId, SiteOf } from '@meridian/topology'
 
+/** What the choice depends on: all ranges, and the state of the regions. */
 export interface SpareWorld {
   readonly ranges: readonly RangeDescriptor[]
   /** The region has been without its lease, the right to write, for so long that nobody waits for it. */
   readonly isLost: (region: RegionId) => boolean
   /** The region is healthy: it renews its lease. */
   readonly isFit: (region: RegionId) => boolean
-  /** The region has nodes that the range may use. Default: true. */
+  /** The region has a node of the range's pool, the set of databases that can store the range. Default: true. */
   readonly hasPool?: (region: RegionId, range: RangeDescriptor) => boolean
   /** A region's site, such as a data center, whose regions can be lost together. Default: each region is a site of its own. */
   readonly siteOf?: SiteOf
 }
 
-/** New standbys of ranges of one keyspace; one commit. */
+/** The new standbys for one commit. A commit can change the ranges of only one keyspace (one application's tenants). */
 export interface Replacement {
   readonly keyspace: KeyspaceName
   /** The ranges as they were. */
   readonly ranges: readonly RangeDescriptor[]
+  /** For each range, by its first key (`start`): its unchanged owner, and its new list of standbys. */
   readonly assignments: readonly Assignment[]
 }
 
-/** The next ranges whose lost standby regions can be replaced. Undefined: there are none. Pure. */
+/** Returns the next batch of ranges whose lost standbys can be replaced, or undefined if there are none. Changes nothing. */
 export function nextReplacement({
   ranges,
   isLost,
@@ -36,10 +38,13 @@ export function nextReplacement({
   for (const range of ranges) {
     const { keyspace, status, owner, standbys, spares = [] } = range
     const [first] = found
+    // A batch must fit one etcd transaction.
     if (found.length === OWNERSHIP_BATCH_MAX) break
     if (spares.length === 0 || (first !== undefined && first.range.keyspace !== keyspace)) continue
     // Leave a range alone during a planned change of its owner. If the owner is unhealthy, a failover comes first.
     if (status === 'moving' || status === 'frozen' || !isFit(owner)) continue
+    // The usable spares, in the range's order of preference. `mayHold` asks whether the range's residency rule allows the
+    // region.
     const free = spares.filter(
       (region) =>
         region !== owner &&
@@ -52,6 +57,7 @@ export function nextReplacement({
     // If no remaining standby would survive the loss of the owner's site, prefer replacements at other sites.
     if (!standbys.some((standby) => isOutside(standby) && !isLost(standby)))
       free.sort((a, b) => Number(isOutside(b)) - Number(isOutside(a)))
+    // A lost standby stays in the list if no spare is left for it.
     const next = standbys.map((standby) => (isLost(standby) ? (free.shift() ?? standby) : standby))
     if (next.join() !== standbys.join()) found.push({ range, standbys: next })
   }

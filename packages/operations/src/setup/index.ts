@@ -1,6 +1,6 @@
-// The decisions of `meridian init`, `join` and `machine restore`: which steps a machine needs, and in which order. The commands
-// in packages/cli/src/commands/cluster gather the facts, and supply the code of each step.
-/** @internal */
+// The decisions of `meridian init` (found a cluster), `join` (add a machine) and `machine restore` (replace a lost one): which
+// steps a machine needs, and in which order. The commands in packages/cli/src/commands/cluster gather the facts, and supply the
+// code of each step. The tag above each export says that it is no public API, and may change in any release.
 export { joinerOf, siteBeside } from './joiner.ts'
 /** @internal */
 export type { MachineAddress } from './joiner.ts'

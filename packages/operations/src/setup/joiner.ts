@@ -15,7 +15,9 @@ export interface MachineAddress {
   readonly address: string
 }
 
-/** The machine that joins. Its address is undefined while nothing has decided it. */
+/**
+ * The machine that joins. Its address is undefined unless `--address` or an earlier run gives one. The caller then detects it.
+ */
 interface Joiner extends Pick<MachineAddress, 'region' | 'host'> {
   readonly address: string | undefined
   readonly witness: boolean
@@ -32,8 +34,9 @@ export interface Wishes {
 /**
  * Returns the machine that this one becomes.
  *
- * @param before what an earlier `init` or `join` has made of it
- * @param grant that of the token, unless this machine has used the token already
+ * @param before the region, name and address that an earlier `init` or `join` has stored on this machine
+ * @param grant undefined if this machine has used the token already. The kind `region` admits a new region or a witness,
+ *   `witness` only a witness, `host` a further host of `grant.region`, and `machine` one that the topology lists already.
  * @throws MeridianError INVALID_ARGUMENT if the wishes contradict these
  */
 export function joinerOf(
@@ -54,6 +57,7 @@ export function joinerOf(
     misused(
       `the cluster has a region ${region}. For a further host of it, make a token with: meridian token --host-of ${region}`,
     )
+  // The topology decides for a region that it has. Otherwise `--witness` does, or an earlier run: a witness has no host name.
   const witness = known?.witness ?? (before === undefined ? wishes.witness === true : before.host === undefined)
   if (!witness && wishes.witness === true) misused(`this machine is no witness of ${region}: leave out --witness`)
   if (grant?.kind === 'witness' && !witness)
@@ -63,6 +67,7 @@ export function joinerOf(
     misused('a new region needs --database URL, or --witness')
   if (before !== undefined) return { region, host: before.host, address: before.address, witness }
   if (grant?.kind === 'machine') return { region, host: grant.host, address: wishes.address, witness }
+  // A new host gets the first free name.
   let n = 1
   while (known?.hosts.some(({ name }) => name === `h${n}`) === true) n++
   return { region, host: witness ? undefined : `h${n}`, address: wishes.address, witness }

@@ -7,21 +7,27 @@ import type { Step } from './steps.ts'
 
 /** What `meridian init` has found on its machine and in its database. */
 export interface InitFacts {
+  /** The name of the cluster. */
   readonly cluster: string
   readonly keyspace: string
   /** The address of the database, if it does not have its fence and an open keyspace yet. */
   readonly unadopted: string | undefined
-  /** The address of this machine, and the one that an earlier run has stored. */
+  /** The address of this machine. */
   readonly address: string
+  /** The address that an earlier run has stored. Undefined in the first run. */
   readonly storedAddress: string | undefined
   /** Whether the processes of this machine run. */
   readonly isRunning: boolean
   /** Describes how the processes are started on this machine. */
   readonly service: string
+  /** Paths for the descriptions: the key of the cluster's certificate authority, the proxy's logins, and the user's contexts. */
   readonly files: Readonly<Record<'rootKey' | 'users' | 'contexts', string>>
 }
 
-/** The code of the steps, from the package `cli`. A `Stop` is the reason why a person must act before the command goes on. */
+/**
+ * The code of the steps, which the command supplies. The service is `meridian region up`, which runs this machine's processes,
+ * including the agent that manages the database. A `Stop` is the reason why a person must act before the command goes on.
+ */
 export interface InitActions<Stop> {
   readonly adoptDatabase: () => Promise<Stop | undefined>
   readonly writeLogins: () => Promise<void>
@@ -30,6 +36,7 @@ export interface InitActions<Stop> {
   readonly startService: () => Promise<void>
   readonly publishTopology: () => Promise<void>
   readonly openKeyspace: () => Promise<void>
+  /** Saves the context, and makes the single-use tokens with which further machines run `meridian join`. */
   readonly inviteMachines: () => Promise<void>
 }
 

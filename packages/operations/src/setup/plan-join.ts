@@ -19,11 +19,11 @@ export interface JoinFacts {
   /** The topology of the cluster now, and with this machine and its database. */
   readonly topology: Topology
   readonly planned: Topology
-  /** The token, unless this machine has used it already. */
+  /** The single-use token from `meridian token` that admits this machine. Undefined if an earlier run has redeemed it. */
   readonly unusedToken: string | undefined
   /** Whether the processes of this machine run. */
   readonly isRunning: boolean
-  /** False with `--no-standby`. */
+  /** Whether the new database may become a standby of the existing tenants. False with `--no-standby`. */
   readonly wantsStandby: boolean
   /** Describes how the processes are started on this machine. */
   readonly service: string
@@ -34,6 +34,7 @@ export interface JoinFacts {
 /** The code of the steps, from the package `cli`. A `Stop` is the reason why a person must act before the command goes on. */
 export interface JoinActions<Stop> {
   readonly useToken: () => Promise<void>
+  /** Renews the operator's certificate, with which commands on this machine call the cluster. */
   readonly renewOperator: () => Promise<void>
   readonly fenceDatabase: () => Promise<Stop | undefined>
   readonly enterTopology: () => Promise<void>
@@ -55,8 +56,11 @@ export interface JoinActions<Stop> {
 export function planJoin<Stop>(facts: JoinFacts, actions: JoinActions<Stop>): Step<Stop>[] {
   const { machine, database, topology, planned, isRunning } = facts
   const hasUnusedToken = facts.unusedToken !== undefined
+  // A successor has two more steps. Its `admission` replaces the lost machine's etcd members before the processes start, and its
+  // `recovery` waits afterwards until the region serves again.
   const succession = machine.replaces && describeSuccession(topology, machine)
   const hadVote = (region: RegionId): boolean => topology.regions.some(({ id, voter }) => id === region && voter)
+  // The number of voters is kept odd, so a join can add no vote, or also give one to a region that has joined earlier.
   const newVoters = planned.regions.filter(({ id, voter }) => voter && !hadVote(id)).map(({ id }) => id)
   return [
     ...stepIf<Stop>(
@@ -101,13 +105,18 @@ function databaseSteps<Stop>({ database, planned, wantsStandby }: JoinFacts, act
   if (database === undefined) return []
   const neighbours = neighboursOf(planned, database.region)
   return [
+    // An agent is the Meridian process that manages one database.
     { description: `wait until an agent manages ${database.name}`, action: actions.awaitAgent },
     ...stepIf<Stop>(
+      // Only the pool's first database at a second site becomes a standby by itself: until then, no copy survives the loss of
+      // the first site. A residency rule limits the regions that may store a tenant.
       wantsStandby && opensSecondSite(planned, database),
       `copy all tenants without a standby to ${database.region}, unless their residency forbids it`,
       actions.becomeStandby,
     ),
     ...stepIf<Stop>(
+      // The neighbours are the other regions at this site. A database needs the global rows, such as users, before it can own
+      // tenants.
       neighbours.length > 0,
       `share the site of ${neighbours.join(', ')}, which gets no further vote, and copy the global rows to each database ` +
         'that lacks them and may hold them. No tenant moves, and no residency rule changes',

@@ -20,7 +20,10 @@ export function neighboursOf(topology: Topology, region: RegionId): RegionId[] {
   return topology.regions.flatMap((each) => (each.id !== region && siteName(each) === site ? each.id : []))
 }
 
-/** Whether a database is the first of its node pool at a second site, and so the first that survives the loss of the others. */
+/**
+ * Whether the other databases of the node pool are all at one site, and this one is at another. It is then the first that would
+ * survive the loss of that site, so `join` makes it a standby.
+ */
 export function opensSecondSite(topology: Topology, { region, pool }: DatabasePlace): boolean {
   const peers = topology.regions.filter(
     ({ id, postgres }) => id !== region && postgres?.some((each) => each.pool === pool),

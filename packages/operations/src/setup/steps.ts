@@ -1,6 +1,7 @@
 /**
- * One line of the plan of `init` or `join`, and the code that carries it out. Every action can be repeated, so a command
- * that was interrupted makes a new plan and continues.
+ * `meridian init` and `meridian join` set a machine up in steps, which they show to the user as a plan before they run them. A
+ * step is one line of that plan, and the code that carries it out. Every action can be repeated, so a command that was
+ * interrupted makes a new plan and continues. `Stop` is the command's own type for the reason why it cannot go on.
  */
 export interface Step<Stop> {
   readonly description: string

@@ -10,6 +10,7 @@ import type { MachineAddress } from './joiner.ts'
 /** Whether the global tier has lost its majority with this machine. */
 export function hasLostMajority(topology: Topology, lost: MachineId): boolean {
   const { region, machine } = placeOf(topology, nameOf(lost))
+  // The machine must have run its region's voter. With three voters or more, the others are still a majority.
   return region.voter && machine.voter && topology.regions.filter(({ voter }) => voter).length < 3
 }
 
@@ -19,7 +20,10 @@ export function hadWholeStore(topology: Topology, lost: MachineId): boolean {
   return machine.members > 0 && machine.members === region.etcdMembers
 }
 
-/** The machine's members of etcd clusters that have survived it. */
+/**
+ * Returns the etcd members that the lost machine ran in clusters that still work, where its successor must replace them. The
+ * global member counts only if the region has a vote, and the regional ones only if another machine has members too.
+ */
 export const survivingMembers = (topology: Topology, machine: MachineId): RenderedMember[] =>
   etcdMembersIn(topology, nameOf(machine)).filter(({ tier }) =>
     tier === 'global' ? regionOf(topology, machine.region).voter : !hadWholeStore(topology, machine),

@@ -10,7 +10,11 @@ import type { CommandContext } from '../../program/program.ts'
 import { copyGlobalRows } from '../postgres/copy-global-rows.ts'
 import type { FurtherDatabase } from './further-database.ts'
 
-/** Makes a database that shares its site ready for tenants. @returns a warning for each keyspace whose rules keep tenants from it */
+/**
+ * Copies the global rows of each keyspace (one application's tenants, such as `shop`) that the new database serves.
+ *
+ * @returns a warning for each keyspace whose residency rules allow another region at this site, but not the new one
+ */
 export async function settleBeside(
   context: CommandContext,
   client: MeridianClient,
@@ -19,8 +23,10 @@ export async function settleBeside(
 ): Promise<string[]> {
   const neighbours = neighboursOf(topology, region)
   const listed = await client.control.list(undefined, false, callOptions(context))
+  // A pool is the databases, one in each region, that serve the same tenants. A `vacant` range is not open yet, and has no rows.
   const ranges = listed.ranges.filter((range) => range.pool === pool && range.status !== 'vacant')
-  // The first range of a keyspace has its global rows. `mayHold` asks whether the residency rule allows the region.
+  // A keyspace's first range, which starts at `EMPTY_KEY`, has its global rows. `mayHold` asks whether the residency rule allows
+  // the region.
   for (const { keyspace } of ranges.filter((range) => range.start === EMPTY_KEY && mayHold(range, region)))
     await copyGlobalRows(context, client, keyspace, region)
   const barred = ranges.filter((range) => !mayHold(range, region) && neighbours.some((each) => mayHold(range, each)))

@@ -37,16 +37,20 @@ export interface FirstDatabaseOptions extends SetupOptions {
 export interface FirstDatabase {
   readonly keyspace: KeyspaceName
   readonly pool: PoolName
-  /** The URL that the cluster's topology stores for it, with the agent's role. */
+  /** Its URL, with the agent's role, for the topology: the file that lists the cluster's regions, machines and databases. */
   readonly url: string
+  /** How the agent logs in to it: that URL, with the file that has the role's password. */
   readonly agent: DatabaseAddress
-  /** The changes for the user to confirm. Undefined if an earlier run has finished the adoption, and opened the keyspace. */
+  /**
+   * The changes for the user to confirm. Undefined if an earlier run has finished the adoption, and has opened the keyspace,
+   * which makes this region the owner of all tenants.
+   */
   readonly plan: Proposal | undefined
   /** Carries the plan out. @returns why it has stopped, if it has */
   readonly adopt: () => Promise<Outcome | undefined>
 }
 
-/** The names of processes contain the pool's, and have at most 32 characters. */
+/** The length limit of a default pool name. It becomes part of the names of processes, which have at most 32 characters. */
 const POOL_CHARS = 8
 
 /** Examines the database, and changes nothing. @param typed the administrator's URL, as the user has typed it */
@@ -58,7 +62,9 @@ export async function planFirstDatabase(
 ): Promise<FirstDatabase> {
   const limits = adoptionLimits(context, options)
   const asAdmin = <T>(work: (db: Database) => Promise<T>): Promise<T> => withDatabase(admin, work, limits.connecting)
+  // `installed` is undefined unless the database has Meridian's schema, and `complete` once every table has its fence.
   const installed = await asAdmin(findInstallation)
+  // Where `adopt` below stores the tables file. If an adopted database has none here, another machine has adopted it.
   const kept = (keyspace: string): string => join(STATE, 'tables', `${keyspace}.yaml`)
   if (installed !== undefined && !existsSync(kept(installed.keyspace))) {
     throw new MeridianError(
@@ -76,6 +82,7 @@ export async function planFirstDatabase(
   const role = options.role ?? `meridian_${pool.replaceAll('-', '_')}`
   const topology = storedTopology()
   const known = topology === undefined ? [] : databasesIn(topology).filter((each) => each.pool === pool)
+  // If the topology has this database already, its URL is kept, and only the parameters can change.
   const stored = storedUrl(
     admin,
     role,
@@ -89,6 +96,7 @@ export async function planFirstDatabase(
   // Another cluster may use the role, so its password is never replaced.
   if (!hasPassword && (await asAdmin((db) => value(db, 'select true from pg_roles where rolname = $1', [role]))))
     misused(`the role ${role} exists, and this machine does not have its password. Name a new role with --role`)
+  // `awaitsKeyspace` is true from the installation of the fence until the keyspace is open.
   if (installed?.complete === true && !(await awaitsKeyspace(admin)))
     return { keyspace, pool, url, agent, plan: undefined, adopt: () => Promise.resolve(undefined) }
 
@@ -99,6 +107,7 @@ export async function planFirstDatabase(
     admin,
   }
   const found = hasPassword ? await planAdoption(adoption) : await planWithoutPassword(adoption, agent)
+  // `reviews` are the guesses that the tables file marks with the comment REVIEW. The user must confirm them.
   const plan = { ...found, keyspace, file: options.tables ?? `the guess for ${keyspace}`, reviews: reviewsIn(text) }
   const adopt = async (): Promise<Outcome | undefined> => {
     await asStateOwner(async () => {
@@ -110,6 +119,7 @@ export async function planFirstDatabase(
   return { keyspace, pool, url, agent, plan, adopt }
 }
 
+/** Returns the text of a tables file, guessed from the catalog. @param tenant the table of the tenants, or the tenant column */
 async function guessedTables(db: Database, tenant: string | undefined): Promise<string> {
   if (tenant === undefined) {
     const likely = (await proposeTenants(db)).candidates.map(({ name }) => `--tenant ${shellWord(name)}`)

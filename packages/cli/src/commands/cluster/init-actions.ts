@@ -28,6 +28,7 @@ import type { ThisMachine } from './this-machine.ts'
 import { invite } from './token.ts'
 import type { Invitation } from './token.ts'
 
+/** What `init` has found out and planned before it changes anything. */
 interface Founding {
   /** What an earlier run has stored about this machine. */
   readonly before: ThisMachine | undefined
@@ -48,6 +49,7 @@ export function initRun(
   options: SetupOptions,
 ): { readonly actions: InitActions<Outcome>; readonly outcome: () => Promise<SetupOutcome> } {
   const { keyspace, pool, url, agent } = database
+  // The steps call this cluster with this machine's administrator certificate, whatever cluster the user has selected.
   let context = asOperator(command, planned, machine.region)
   let topology = planned
   let service: Service | undefined
@@ -57,12 +59,15 @@ export function initRun(
 
   const actions: InitActions<Outcome> = {
     adoptDatabase: database.adopt,
+    // Copies the SCRAM secrets of the application's roles to the file by which the proxy authenticates clients.
     writeLogins: () => writeLogins(pool, admin, agent.user),
     stopService: () => stopService(command, machine),
     async writeMachineFiles() {
-      // A run that was killed may have started the processes after this plan was made.
+      // A running service keeps these files current by itself. An earlier, killed `init` may have started one since the plan.
       if (await isServiceRunning(machine)) return
       await asStateOwner(async () => {
+        // `STATE` is Meridian's data folder, and `FOLLOWED` the folder in it for this machine's copy of the topology.
+        // `foundCluster` creates the certificate authorities, and `renewMachine` issues the certificates of the processes.
         const stored = await storeTopology(FOLLOWED, text)
         if (before === undefined) await foundCluster(STATE, stored)
         await writeMachine({ ...before, ...machine })
@@ -71,13 +76,17 @@ export function initRun(
     },
     async startService() {
       service = await startService(command, machine, options.main)
+      // If the service dies, the later steps fail at once instead of waiting for it.
       context = { ...context, signal: AbortSignal.any([command.signal, service.ended]) }
     },
+    // Stores the topology in the cluster, from which all machines get it. `until` retries while the new servers start.
     publishTopology: () =>
       until(context, 'the topology is not published', async () => {
+        // `need` says what routing information the client loads first. The `map` tells which region owns each tenant.
         await using connection = await connect(context, { need: 'nothing' })
         const published = await changeTopology(
           connection.client,
+          // `now` is the published text, which a new cluster lacks. `movedMachine` lets this machine's address change.
           (now = text) => withDatabase(withOwnAddress(now, machine), machine.region, { pool, url }),
           { movedMachine: nameOf(machine) },
         )
@@ -89,8 +98,10 @@ export function initRun(
       const { client } = connection
       // A proxy needs the access role `router` to ask the servers which region owns a tenant.
       for (const proxy of proxiesOf(topology, machine)) await grantSoon(context, client, proxy.id, 'router')
+      // Wait until the agent, the process that manages the database, has registered with the cluster.
       await until(context, `no agent serves ${keyspace}`, async () => (await agentOf(client, agent)) !== undefined)
       const opening = { keyspace, pool, owner: machine.region, database: agent, standbys: [], proxies: [] }
+      // A repeated `init` finds the keyspace open already.
       if (await awaitsKeyspace(agent)) await openKeyspace(context, client, opening)
       await untilProxiesListen(context, topology, machine)
     },
@@ -103,6 +114,7 @@ export function initRun(
   const outcome = async (): Promise<SetupOutcome> => {
     const warnings = await loginWarnings(pool, admin, agent.user)
     for (const warning of warnings) command.terminal.note(`warning: ${warning}`)
+    // A pool is the databases, one in each region, that serve the same tenants. Each pool has its own proxy.
     const proxy = proxiesOf(topology, machine).find((each) => each.pool === pool)?.address
     const lines = [
       `${keyspace} is open in ${machine.region}. Point the application at the proxy, ${proxy}.`,

@@ -46,11 +46,15 @@ async function init(context: CommandContext, url: string, options: InitOptions):
   const admin = typedAddress(context, url)
   const before = readMachine()
   const machine = await machineFor(context, before, admin.hosts[0]?.host ?? '', options)
+  // A new address restarts the service (`meridian region up`), which runs all of Meridian's processes on this machine.
   const moves = before !== undefined && before.address !== machine.address
   await checkServerPrograms({ witness: false })
+  // Other regions and this machine's processes will use the host and the TLS files of this URL too.
   await checkShareable(admin, machine.address)
   terminal.progress('checking the database')
   const database = await planFirstDatabase(context, url, admin, options)
+  // The keyspace is the name of the database's tenants, such as `shop`. `plan` lists the changes to the database, and is
+  // undefined if an earlier run has adopted it.
   const { keyspace, pool, plan } = database
   const text =
     before === undefined
@@ -78,6 +82,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
     run.actions,
   )
   const facts = { ...machine, keyspace, pool, steps: steps.map(({ description }) => description), plan: plan ?? null }
+  // Obstacles are the problems of the database that `init` cannot fix by itself.
   if (plan !== undefined && plan.obstacles.length > 0)
     return { ...refusal(context, plan.obstacles, 'Nothing was changed.', options.all === true), details: facts }
   if (!terminal.json) {
@@ -89,6 +94,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
   }
   if (options.dryRun === true) return { state: 'planned', lines: [DRY_RUN_NOTE], details: facts }
   if (plan !== undefined) {
+    // Reviews are uncertain guesses about a table's kind, such as whether its rows belong to tenants or are global.
     if (plan.reviews.length > 0 && options.tables === undefined)
       terminal.note(
         'To correct a guess: meridian postgres inspect URL --tenant TABLE --out FILE, and then --tables FILE',
@@ -97,6 +103,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
   }
   await confirm(context, options.yes === true, 'This changes the database and this machine. Writes continue.', 'init')
 
+  // The lock keeps out another `init` or `join`. `runSteps` returns an outcome only if a step has stopped for the user to act.
   await using _ = await lockSetup()
   const outcome: SetupOutcome = (await runSteps(steps)) ?? (await run.outcome())
   return { ...outcome, details: { ...facts, ...outcome.details } }
@@ -115,6 +122,7 @@ async function machineFor(
   }
   if (!existsSync(ROOT_KEY))
     misused(`this machine has joined a cluster. Adopt a further database on the machine that has ${ROOT_KEY}`)
+  // `replaces` is set while this machine is taking the place of a lost one.
   if (before.replaces === true)
     misused('the restore of this machine has not finished. Run "meridian machine restore" again')
   if ((region ?? before.region) !== before.region)
@@ -138,9 +146,10 @@ export function founding(
     database: { pool, url },
     settings: {
       ...(basePort !== undefined && { basePort }),
+      // Both paths are relative to the topology file. `{process}` stands for the name of each process.
       tls: { folder: '../tls/{process}' },
       secrets: '../postgres',
-      // Only Linux lets processes share a port in the way that the proxy needs.
+      // Two processes share the port of each proxy, which works only on Linux.
       ...(process.platform === 'linux' && { proxyProcesses: 2 }),
     },
   })

@@ -35,8 +35,12 @@ import { admitSuccessor, settleSuccessor, withOwnAddress } from './successor.ts'
 import { asStateOwner, OPERATOR_TLS, readMachine, TOPOLOGY_FILE, writeMachine } from './this-machine.ts'
 import type { ThisMachine } from './this-machine.ts'
 
-/** The facts of the plan, with what only the actions need. */
+/**
+ * What `join` has found out before it changes anything. `JoinFacts` adds the cluster's present `topology`, the `planned` one
+ * that includes this machine, and `unusedToken`: the token that admits this machine, unless an earlier run has redeemed it.
+ */
 export interface Joining extends JoinFacts {
+  /** A witness only votes in the global tier. `site` is the data center, if the region shares it with another (`--beside`). */
   readonly machine: ThisMachine & { readonly witness: boolean; readonly site: string | undefined }
   readonly database: (FurtherDatabase & { readonly name: string }) | undefined
   /** The region servers through which the machine joins. */
@@ -54,6 +58,7 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
   const { region, host, address, token, witness, replaces } = machine
   const opened = new AsyncDisposableStack()
   const warnings: string[] = []
+  // The steps call the cluster with this machine's administrator (operator) certificate, whatever cluster the user has selected.
   let context = asOperatorAt(command, servers)
   /** The planned topology, and from `enterTopology` on the published one. */
   let topology = joining.planned
@@ -69,6 +74,7 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
    */
   const following = async (): Promise<MeridianClient> =>
     (client ??= opened.use(await connect(context, { need: 'map', follow: true })).client)
+  /** Waits until the agent, the process that manages this database, has registered with the cluster. */
   const untilServed = (agent: DatabaseAddress): Promise<void> =>
     until(
       context,
@@ -78,6 +84,8 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
   const ownDatabase = (): FurtherDatabase => database ?? misused('name the database with --database')
 
   const actions: JoinActions<Outcome> = {
+    // Trades the single-use token for certificates and the databases' passwords. `STATE` is Meridian's data folder, and
+    // `FOLLOWED` the folder in it for this machine's copy of the topology.
     async useToken() {
       const { secrets } = foldersOf(joining.topology)
       await asStateOwner(async () => {
@@ -89,6 +97,7 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
       await renewOperator(command, joining)
     },
     renewOperator: () => renewOperator(command, joining),
+    // Gives the database the roles, schema and fence of its peers. `need: 'nothing'` connects without loading the map.
     async fenceDatabase() {
       await using connection = await connect(context, { need: 'nothing' })
       const present = parseTopology(published((await readTopology(connection.client))?.text), TOPOLOGY_FILE)
@@ -100,15 +109,18 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
     async enterTopology() {
       const text = await publish(context, joining, checkedPeers)
       topology = parseTopology(text, TOPOLOGY_FILE)
+      // A running service stores the topology, and renews the certificates of its processes (`renewMachine`), by itself.
       if (await isServiceRunning(machine)) return
       await asStateOwner(async () => {
         await storeTopology(FOLLOWED, text)
         await renewMachine(STATE, topology, machine, command.signal, (why) => command.terminal.progress(why))
       })
     },
+    // The surviving etcd clusters replace the lost machine's members by this one's. `settleSuccessor` waits until those vote.
     admitSuccessor: () => admitSuccessor(context, topology, machine),
     async startService() {
       service = await startService(command, machine, options.main)
+      // If the service dies, the later steps fail at once instead of waiting for it.
       context = { ...context, signal: AbortSignal.any([command.signal, service.ended]) }
     },
     async settleSuccessor() {
@@ -118,13 +130,17 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
       for (const { pool, url } of databasesIn(topology).filter((each) => each.region === region))
         await untilServed(agentAddress(pool, url))
     },
+    // Admits the topology's new regions to the cluster, and waits until their etcd members vote.
     settleMembers: async () => settleMembers(topology, operationContext(context, await following())),
     awaitAgent: () => untilServed(ownDatabase().agent),
+    // Makes this region a standby of the tenants that have no copy outside their owner's site.
     becomeStandby: async () => becomeStandby(context, await following(), ownDatabase()),
+    // For a region at the site of another: copies the global rows, such as users, so that its database can own tenants.
     async shareSite() {
       warnings.push(...(await settleBeside(context, await following(), topology, ownDatabase())))
     },
     awaitProxies: () => untilProxiesListen(context, topology, machine),
+    // Saves the cluster's address and certificate for the user's later commands.
     async writeContext() {
       contextLines = await writeContext(options.contexts, topology, region)
     },
@@ -166,6 +182,7 @@ async function renewOperator(
   { machine, topology, planned }: Joining,
 ): Promise<void> {
   if ((await isServiceRunning(machine)) || isUsable(await inspectFolder(OPERATOR_TLS, Date.now()))) return
+  // A witness runs no server, so the token has given it no certificate authority with which to renew the certificate.
   if (machine.witness && !topology.regions.some(({ id }) => id === machine.region)) {
     const advice = 'Make a new one with "meridian token --witness" on the first machine, and join with that'
     throw new MeridianError('FORBIDDEN', `the token has expired before this witness had joined. ${advice}`)
@@ -194,14 +211,20 @@ async function publish(
     if (database !== undefined) checkMayEnter(parseTopology(text, TOPOLOGY_FILE), database, checkedPeers)
     return withJoiner(machine.replaces ? withOwnAddress(text, machine) : text, machine, database)
   }
+  // `movedMachine` lets a successor have another address than the lost machine.
   const text = await changeTopology(client, withMachine, { movedMachine: machine.replaces && nameOf(machine) })
+  // These are Meridian's access roles. `router` lets a proxy ask which region owns a tenant, and `viewer` lets the commands on a
+  // witness read the cluster's state.
   for (const { id } of proxiesOf(parseTopology(text, TOPOLOGY_FILE), machine))
     await grantSoon(context, client, id, 'router')
   if (machine.witness) await grantSoon(context, client, machineClient(machine), 'viewer')
   return text
 }
 
-/** A database enters the topology only if it was checked with all its peers. Otherwise two of them may generate the same ids. */
+/**
+ * A database enters the topology only if it was checked with all its peers. Otherwise two of them may generate the same ids.
+ * `checkedPeers` is undefined if this run has skipped that check, because the topology had the database at that time.
+ */
 function checkMayEnter(
   topology: Topology,
   database: FurtherDatabase,

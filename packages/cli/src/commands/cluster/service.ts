@@ -38,11 +38,11 @@ export interface Service {
   readonly lines: readonly string[]
 }
 
-/** The program and the topology that the machine will run. */
+/** What the machine will run: `main` is Meridian's entry script, and the topology lists the regions, machines and databases. */
 interface Planned {
   readonly main: string
   readonly topology: Topology
-  /** Whether its processes will be running already when the step comes. */
+  /** Whether the service will be running already when the plan reaches {@link startService}. */
   readonly isRunning: boolean
 }
 
@@ -79,7 +79,8 @@ export async function describeService(machine: ThisMachine, planned: Planned): P
 /** Checks that the unit's sandbox can reach the programs and certificates. Returns false if that could not be tried. */
 function tryUnit({ region }: ThisMachine, planned: Planned): Promise<boolean> {
   const { regions } = planned.topology
-  // Agents and proxies connect to the databases of their pools in all regions.
+  // A pool is the databases, one in each region, that serve the same tenants. This machine's processes connect to all databases
+  // of their region's pools, so they need the TLS files of all those URLs.
   const pools = new Set(regions.find(({ id }) => id === region)?.postgres?.map(({ pool }) => pool))
   const certificates = regions
     .flatMap(({ postgres = [] }) => postgres.filter(({ pool }) => pools.has(pool)))
@@ -98,19 +99,21 @@ function tryUnit({ region }: ThisMachine, planned: Planned): Promise<boolean> {
 /**
  * Starts `region up` unless it runs, and waits until it holds its data folder.
  *
- * @param main the program
+ * @param main the path of Meridian's entry script
  * @throws MeridianError UNAVAILABLE
  */
 export async function startService(context: CommandContext, machine: ThisMachine, main: string): Promise<Service> {
   const holder = (): Promise<number | undefined> => runningService(machine)
   const command = [process.execPath, main, 'region', 'up']
   const ended = new AbortController()
+  // If root has installed the unit earlier, another user only waits for it, and starts no second service.
   const isUnit = installsUnit() || (hasSystemd() && existsSync(UNIT_FILE))
   const isRunning = (await holder()) !== undefined
   if (installsUnit()) await installUnit(command)
   else if (!isUnit && !isRunning) {
+    // Without systemd, `--respawn` restarts the service after a crash. The callback runs if the new process exits.
     await inBackground([...command, '--respawn'], async () => {
-      // A run that was killed may have started another one just before.
+      // That exit is no failure if another service holds the lock. An earlier, killed command may just have started one.
       if ((await holder()) === undefined)
         ended.abort(
           new MeridianError('UNAVAILABLE', `"meridian region up" has ended. ${LOG_FILE}:\n${logTail(LOG_FILE)}`),
@@ -152,6 +155,7 @@ async function inBackground([program = '', ...args]: readonly string[], onEnd: (
   const inherited = Object.entries(process.env).filter(([name]) => !/^(PG|MERIDIAN_TOKEN$)/.test(name))
   const log = await asStateOwner(async () => openLog(LOG_FILE))
   const child = spawn(program, args, {
+    // Under sudo, the service runs as the user who owns Meridian's data folder (`STATE`).
     ...(process.geteuid?.() === 0 && stateOwner()),
     cwd: STATE,
     env: { ...Object.fromEntries(inherited), MERIDIAN_STATE: resolve(STATE) },

@@ -30,7 +30,7 @@ import { serversIn } from './cluster-context.ts'
 import { listenAddress, ownAddress } from './own-address.ts'
 import type { ThisMachine } from './this-machine.ts'
 
-/** The topology with the address that this machine has now. */
+/** Puts this machine's present address into the text of the topology, the YAML file of the cluster's regions and machines. */
 export const withOwnAddress = (text: string, { region, host, address }: ThisMachine): string =>
   withAddress(text, region, { name: host, address, listen: listenAddress(address) })
 
@@ -40,12 +40,14 @@ export const withOwnAddress = (text: string, { region, host, address }: ThisMach
  */
 export async function successorAddress(topology: Topology, lost: MachineId, peer: string): Promise<string> {
   const { address, listen } = placeOf(topology, nameOf(lost)).machine
+  // `listenAddress` returns its argument only if this machine can bind it: a local, loopback or wildcard address.
   return listenAddress(listen) === listen ? address : await ownAddress(peer)
 }
 
 /** @throws MeridianError REGION_BUSY if the machine's voter or server still takes connections */
 export async function checkLost(topology: Topology, lost: MachineId): Promise<void> {
   const { region, machine } = placeOf(topology, nameOf(lost))
+  // A region's `slot` selects its block of ports. Try the peer port of the global etcd, and the port of the first server.
   const ports = regionPorts(topology.basePort, region.slot)
   const answers = await Promise.all([ports.globalPeer, ports.server(1)].map((port) => tcpOpen(machine.address, port)))
   if (answers.includes(true))
@@ -55,9 +57,11 @@ export async function checkLost(topology: Topology, lost: MachineId): Promise<vo
 /** Lets the surviving etcd clusters replace the lost members by this machine's empty ones. This runs before they start. */
 export async function admitSuccessor(context: CommandContext, topology: Topology, machine: ThisMachine): Promise<void> {
   const { region, host } = machine
+  // etcd creates the folder `member` when it starts. A member that has one was admitted by an earlier run.
   const hasData = ({ tier, name }: RenderedMember): boolean =>
     existsSync(join(regionData(region, host), tier === 'global' ? globalVoterName(region) : name, 'member'))
   const empty = survivingMembers(topology, machine).filter((member) => !hasData(member))
+  // `need: 'regions'` allows calls that a server forwards to another region.
   await using connection = await connect(context, { need: 'regions' })
   await admitMembers(region, empty, patiently(operationContext(context, connection.client)))
 }
@@ -70,6 +74,8 @@ export async function settleSuccessor(
 ): Promise<void> {
   const { id, postgres = [] } = regionOf(topology, machine.region)
   await promoteMembers(id, survivingMembers(topology, machine), patiently(context))
+  // The new, empty store does not record which databases lead the region's ranges. A pool names the databases of one
+  // application.
   if (hadWholeStore(topology, machine))
     await reopenRanges(
       id,

@@ -14,9 +14,9 @@ export const TOPOLOGY_FILE = join(FOLLOWED, 'topology.yaml')
 /** The certificate with which commands on this machine call the cluster. */
 export const OPERATOR_TLS = join(STATE, 'tls', 'admin')
 
-/** What `init` or `join` has made of this machine. */
+/** The content of `machine.json`: this machine's `region`, its name there (`host`, such as `h1`), and its network `address`. */
 export interface ThisMachine extends MachineAddress {
-  /** The SHA-256 of the last token with which it has run `join`. */
+  /** The SHA-256 of the last single-use token that `join` has redeemed here. By it, a repeated `join` skips that step. */
   readonly token?: string | undefined
   /** Set while it replaces a lost machine: it has that machine's name, but not yet its place in the cluster. */
   readonly replaces?: true | undefined
@@ -33,6 +33,7 @@ export function readMachine(): ThisMachine | undefined {
     if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined
     throw invalid(messageOf(error))
   }
+  // `Field` reads typed values from the JSON, and throws `invalid` for one of another type.
   const at = new Field(invalid, 'the file', value)
   const optional = (key: string): string | undefined =>
     at.get(key).value === undefined ? undefined : at.get(key).text()
@@ -45,7 +46,11 @@ export function readMachine(): ThisMachine | undefined {
   }
 }
 
-/** The machine that a command names. After `init` or `join` it need name none. @throws MeridianError INVALID_ARGUMENT */
+/**
+ * Returns the machine that a command's region (`id`) and host select. Both default to those in `machine.json`.
+ *
+ * @throws MeridianError INVALID_ARGUMENT
+ */
 export function namedMachine(
   id: string | undefined,
   host: string | undefined,
@@ -62,7 +67,7 @@ export async function writeMachine(machine: ThisMachine): Promise<void> {
   await replaceFile(MACHINE_FILE, `${JSON.stringify(machine, null, 2)}\n`)
 }
 
-/** Who runs the processes of this machine: the owner of its data. The Debian package gives that folder to `meridian`. */
+/** The user as whom Meridian's processes run: the owner of the state folder. With the Debian package, that is `meridian`. */
 export function stateOwner(): { readonly uid: number; readonly gid: number } {
   const { uid = 0, gid = 0 } = statSync(STATE, { throwIfNoEntry: false }) ?? {}
   return { uid, gid }

@@ -37,6 +37,7 @@ async function openConsole(context: CommandContext, options: ConsoleOptions): Pr
   const { terminal, signal } = context
   const port = wholeNumber('--port', options.port, 0, 65_535)
   const places = await reachablePlaces(context)
+  // If the user has named servers, add the cluster's other ones, so that the console survives the loss of the named ones.
   const all = context.options.servers.length > 0 ? [places[0], await othersOf(context, places[0])] : places
   let isFirst = true
   await using _ = await startRelay({
@@ -46,6 +47,7 @@ async function openConsole(context: CommandContext, options: ConsoleOptions): Pr
     port,
     clock: context.clock,
     signal,
+    // A link admits one browser. The relay makes a new one whenever one was used.
     onLink: (url) => {
       if (terminal.json) terminal.documentLine({ url })
       else terminal.print(isFirst ? `the console, until Ctrl-C: ${url}` : `for another browser: ${url}`)
@@ -58,14 +60,15 @@ async function openConsole(context: CommandContext, options: ConsoleOptions): Pr
   signal.throwIfAborted()
 }
 
-/** The servers of the cluster that the user did not name, as far as the named ones tell. */
+/** Asks the servers of `place` for the addresses of all other servers of the cluster. */
 async function othersOf(context: CommandContext, place: Place): Promise<Place> {
+  // `need: 'regions'` waits briefly for the map, the cluster's routing information, which lists each region's servers.
   await using connection = await connectAt(context, place, { need: 'regions' })
   const known = [...connection.client.router.map.global.regions.values()].flatMap(({ servers }) => servers)
   return { ...place, servers: known.filter((server) => !place.servers.includes(server)) }
 }
 
-/** The link is printed, so a failure needs no message. */
+/** Opens the link if there is a desktop. A failure needs no message, because the link is printed too. */
 function openBrowser(url: string): void {
   const hasDesktop = Boolean(process.env['DISPLAY'] ?? process.env['WAYLAND_DISPLAY'])
   if (!hasDesktop || !process.stdout.isTTY) return

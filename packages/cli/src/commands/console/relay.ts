@@ -21,13 +21,14 @@ const CHANGE_MS_MAX = 90_000
 /** The only request headers that are passed on. Cookies, `Origin` and headers that name an identity stay behind. */
 const SENT =
   /^(accept|accept-encoding|content-(type|length)|if-(none-)?match|idempotency-key|last-event-id|meridian-(reason|region))$/
+/** The response headers that are dropped: they concern only the connection to the server, or the server's own origin. */
 const NOT_RETURNED = /^(connection|keep-alive|transfer-encoding|set-cookie|strict-transport-security)$/
 const NO_SESSION = 'Open the newest link that meridian console has printed. Each link counts once.'
 
 export interface RelayOptions {
-  /** The preferred one first. */
+  /** The region servers to choose from, the preferred one first. */
   readonly servers: readonly ApiServer[]
-  /** 0: any. */
+  /** The local port. 0 takes a free one. */
   readonly port: number
   readonly clock: Clock
   readonly signal: AbortSignal
@@ -38,13 +39,14 @@ export interface RelayOptions {
 }
 
 /**
- * Listens on loopback, and passes the requests of an admitted browser to a region server that answers. It leaves one that is cut off.
+ * Listens on loopback, and passes the requests of an admitted browser to a region server that answers. It leaves one that is cut
+ * off.
  *
- * @throws MeridianError PORT_IN_USE; as `firstAnswering`
+ * @throws MeridianError PORT_IN_USE; UNAVAILABLE if no server answers; FORBIDDEN if the command's login has expired
  */
 export async function startRelay(options: RelayOptions): Promise<AsyncDisposable> {
   const upstream = new Upstream(options)
-  // On a busy machine, the first call of every server can be too slow.
+  // Try twice, because on a busy machine the first health check of every server can time out.
   await upstream.current().catch(() => upstream.current())
   const listener = createServer().listen(options.port, '127.0.0.1')
   await once(listener, 'listening').catch((cause: unknown) => {
@@ -54,8 +56,11 @@ export async function startRelay(options: RelayOptions): Promise<AsyncDisposable
   listener.on('request', (request, response) => {
     const { headers, method, url = '' } = request
     const asked = URL.parse(url, 'http://127.0.0.1')
+    // Any web page can make the browser call 127.0.0.1. So check the Host header (against DNS rebinding) and the request's
+    // origin.
     if (asked === null || !url.startsWith('/') || !admission.isOwnHost(headers) || !admission.isFromOwnPage(headers))
       return refuse(request, response, 403, 'Pages of other origins are refused. Enter the address in the browser.')
+    // This is the single-use link. Its secret is exchanged for the session cookie, and a link with a new secret is announced.
     if (asked.pathname === '/open' && method === 'GET') {
       const cookie = admission.redeem(asked.searchParams.get('secret') ?? '')
       if (cookie !== undefined) options.onLink(admission.link)
@@ -108,9 +113,13 @@ interface Chosen {
 /** Chooses the region server to use, passes requests to it, and replaces it when it fails. */
 class Upstream {
   readonly #options: RelayOptions
+  /** The server in use, or the search for one. Undefined after a failure, so that the next request searches again. */
   #choice: Promise<Chosen> | undefined
+  /** The server that was chosen last, even if the relay has left it since. */
   #last: Chosen | undefined
+  /** How many requests are in progress, including event streams. */
   #openCount = 0
+  /** How many probes in a row have found the server cut off. */
   #cutOffCount = 0
 
   constructor(options: RelayOptions) {
@@ -143,6 +152,7 @@ class Upstream {
   /** Switches only to a server that does reach the global tier. If none does, none knows more than the present one. */
   async #leaveIfCutOff(chosen: Chosen): Promise<void> {
     const { servers, signal } = this.#options
+    // `isCurrent` asks a server whether it reaches the global tier. It is undefined if the server does not tell.
     this.#cutOffCount = (await chosen.server.isCurrent(signal)) === false ? this.#cutOffCount + 1 : 0
     if (this.#cutOffCount < CUT_OFF_PROBES) return
     const others = servers.filter((server) => server !== chosen.server)
@@ -164,6 +174,7 @@ class Upstream {
   async pass(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = 'GET', url: path = '/' } = request
     const isRead = method === 'GET' || method === 'HEAD'
+    // Aborted if the browser disconnects before it has the whole response.
     const gone = new AbortController()
     response.on('close', () => response.writableFinished || gone.abort())
     const headers = only(request.headers, (name) => SENT.test(name) && !(isRead && name.startsWith('content-')))

@@ -1,4 +1,5 @@
-// The HTTP client with which the relay of `meridian console` (relay.ts) calls region servers, and finds one that answers.
+// `meridian console` runs a relay: a local HTTP proxy that passes a browser's requests on to one of Meridian's region servers.
+// This file is the relay's HTTP client. It calls a server with the command's certificate or login, and finds one that answers.
 import { request as plainRequest } from 'node:http'
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { request as secureRequest } from 'node:https'
@@ -15,8 +16,9 @@ import type { Place } from '../../connection/place.ts'
 
 /** The time limit of a health check, ms. */
 const ANSWER_MS_MAX = 3000
-/** After this time the next server is asked too, ms. */
+/** When looking for a server that answers, each is asked this long after the one before it in the list, ms. */
 const HEAD_START_MS = 300
+/** Accepts only the certificate of a region server, and not that of another process or user of the cluster. */
 const isServer = hasRole(['server'])
 
 export interface ServerRequest {
@@ -29,6 +31,7 @@ export interface ServerRequest {
 /** The HTTP API of one region server, called with the identity of the command line. */
 export class ApiServer {
   readonly address: string
+  /** How to connect: the TLS identity, fixed IP addresses for host names (`hosts`), and a source of the user's `login` tokens. */
   readonly #dialling: Place['dialling']
   readonly #clock: Clock
 
@@ -39,17 +42,20 @@ export class ApiServer {
     this.#clock = clock
   }
 
-  /** The caller sends the body. @throws MeridianError FORBIDDEN when the login has ended */
+  /** Starts a request. The caller sends the body, and ends it. @throws MeridianError FORBIDDEN if the user's login has expired */
   async request({ headers, ...rest }: ServerRequest): Promise<ClientRequest> {
     const { address } = this
     const { tls, hosts, login } = this.#dialling
     const name = hostOf(address)
     const options = {
       ...rest,
+      // Node takes an IPv6 address without its brackets.
       host: (hosts?.[name] ?? name).replace(/^\[|\]$/g, ''),
       port: Number(address.slice(name.length + 1)),
     }
     if (tls === undefined) return plainRequest({ ...options, headers: { ...headers, host: address } })
+    // A login gives an OpenID Connect ID token, and perhaps an access token, with which the server asks the issuer for more
+    // claims.
     const found = await login?.()
     const tokens = typeof found === 'string' ? { idToken: found, accessToken: undefined } : found
     return secureRequest({
@@ -100,9 +106,10 @@ export const answerOf = (sent: ClientRequest): Promise<IncomingMessage> =>
   new Promise((resolve, reject) => sent.on('response', resolve).on('error', reject))
 
 /**
- * The first server of the list that answers in time. Order decides, and not speed: a server is slow at its first call.
+ * Returns the first server of the list that answers in time. An earlier server wins even if a later one answers sooner, because
+ * a healthy server can be slow at its first call.
  *
- * @throws MeridianError UNAVAILABLE; FORBIDDEN when the login has ended
+ * @throws MeridianError UNAVAILABLE; FORBIDDEN if the user's login has expired
  */
 export async function firstAnswering(servers: readonly ApiServer[], signal: AbortSignal): Promise<ApiServer> {
   const found = new AbortController()
@@ -123,6 +130,7 @@ export async function firstAnswering(servers: readonly ApiServer[], signal: Abor
     return server
   }
   signal.throwIfAborted()
+  // A MeridianError comes from the login, and says more than the network errors do.
   const refusal = errors.find((each) => each instanceof MeridianError)
   if (refusal !== undefined) throw refusal
   const tried = errors.slice(0, 3).map((each, at) => `${servers[at]?.address}: ${messageOf(each)}`)

@@ -48,6 +48,7 @@ export interface RestoreOptions extends PlanOptions, Pick<SetupOptions, 'address
 interface Found {
   readonly machine: ThisMachine
   readonly text: string
+  /** What the machine of `--from` has sent: the topology, the enrolled machines, and the passwords (`secrets`). */
   readonly handover?: Awaited<ReturnType<typeof fetchHandover>> | undefined
 }
 
@@ -63,12 +64,13 @@ export const runRestore = (context: CommandContext, folder: string, options: Res
 
 async function planRestore(context: CommandContext, folder: string, options: RestoreOptions): Promise<MachinePlan> {
   const before = readMachine()
+  // `before` is the content of `machine.json`. Its `replaces` is set while a restore is unfinished.
   if (before !== undefined && before.replaces !== true)
     misused(`this machine is ${nameOf(before)} already. To start its processes, run "meridian join" without options`)
   if (before !== undefined && (options.address ?? before.address) !== before.address)
     misused(`the restore began at ${before.address}. For another address, first run "meridian machine reset"`)
   const backup = await readMachineBackup(folder, STATE)
-  // The backup's roster names the machine that ran `init`, such as `us-east/h1`.
+  // The backup's roster lists the cluster's machines. `first` is the one that ran `init`, such as `us-east/h1`.
   const [region = '', host] = backup.roster.first.split('/')
   const lost = { region: regionId(region), host }
   const databases = await Promise.all(
@@ -89,10 +91,13 @@ async function planRestore(context: CommandContext, folder: string, options: Res
 
   const writeFiles = async (): Promise<void> => {
     await asStateOwner(async () => {
+      // `STATE` is Meridian's data folder, and `FOLLOWED` the folder in it for this machine's copy of the topology.
+      // `renewMachine` issues new certificates for this machine's processes.
       const stored = await storeTopology(FOLLOWED, withOwnAddress(text, machine))
       await restoreCerts(STATE, backup, handover, stored)
       await renewMachine(STATE, stored, machine, context.signal)
     })
+    // The password of Meridian's own role in these databases was lost with the machine.
     for (const database of databases) await renewPassword(database)
     // `replaces` marks the restore as unfinished, until `finishJoin` has put this machine in the lost one's place.
     await asStateOwner(() => writeMachine({ ...machine, ...(!staysDown && { replaces: true }) }))
@@ -100,6 +105,7 @@ async function planRestore(context: CommandContext, folder: string, options: Res
   const carryOut = async (): Promise<SetupOutcome> => {
     if (before === undefined) await writeFiles()
     if (staysDown) return { state: 'refused', lines: WITHOUT_MAJORITY }
+    // A lone machine's etcd data is gone, so it starts a new control plane, and waits until its databases take writes under it.
     if (isAlone) await refoundAlone(context, machine, databases, options.main)
     const outcome = await finishJoin(context, options)
     await keepTables(topology, machine)
@@ -115,6 +121,7 @@ async function planRestore(context: CommandContext, folder: string, options: Res
     const isRunning = await isServiceRunning(machine)
     const service = await describeService(machine, { main: options.main, topology, isRunning })
     if (isAlone) return [service, NEW_CONTROL_PLANE]
+    // These two lines describe the replacement of the lost etcd members, and the wait until the region serves again.
     const { admission, recovery } = describeSuccession(topology, machine)
     return [admission, service, recovery]
   }
@@ -130,10 +137,12 @@ async function findCluster(
   databases: readonly LoneDatabase[],
   { from, address, basePort }: RestoreOptions,
 ): Promise<Found> {
+  // Refuse a database that another control plane may still manage: two regions could then write the same tenant.
   for (const database of databases) await checkLone(context, database)
   if (from !== undefined) {
     const handover = await fetchHandover(backup, from, basePort, context.signal)
     const topology = parseTopology(handover.topology, TOPOLOGY_FILE)
+    // Refuse if the lost machine still answers. Without `--address`, this one takes over its address if it can.
     await checkLost(topology, lost)
     const machine = { ...lost, address: address ?? (await successorAddress(topology, lost, from)) }
     return { machine, text: handover.topology, handover }
@@ -142,12 +151,14 @@ async function findCluster(
   if (first === undefined)
     misused('name another machine of the cluster with --from. If there is none, name each database with --database')
   const machine = { ...lost, address: address ?? (await ownAddress(first.admin.hosts[0]?.host ?? '')) }
+  // The hosts and TLS files of these URLs go into the topology, so Meridian's processes must be able to use them.
   for (const { admin } of databases) await checkShareable(admin, machine.address)
   return { machine, text: loneTopology(machine, first, further, { name: backup.cluster, basePort }) }
 }
 
 /** The password of each of the region's databases comes from the other machine, or is replaced, but never both. */
 function checkPasswords(topology: Topology, { machine, handover }: Found, databases: readonly LoneDatabase[]): void {
+  // Meridian keeps one password for each pool (the databases that serve the same tenants), unless the URL names the user's file.
   const lacking = (regionOf(topology, machine.region).postgres ?? []).filter(
     ({ pool, url }) =>
       !url.includes('password_file=') && handover?.secrets.some(({ path }) => path === `${pool}/password`) !== true,
@@ -165,6 +176,7 @@ function checkPasswords(topology: Topology, { machine, handover }: Found, databa
 async function keepTables(topology: Topology, { region }: ThisMachine): Promise<void> {
   for (const { pool, url } of regionOf(topology, region).postgres ?? []) {
     const tables = await withDatabase(agentAddress(pool, url), installedTables)
+    // JSON is valid YAML. The file must name a default tenant column, although each table here names its own.
     const text = JSON.stringify({ column: tables.tables[0]?.column, ...tables }, undefined, 2)
     await asStateOwner(() => replaceFile(join(STATE, 'tables', `${tables.keyspace}.yaml`), `${text}\n`))
   }

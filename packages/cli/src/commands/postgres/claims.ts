@@ -42,6 +42,7 @@ export async function runClaims(
   const { on, off, exempt, include } = options
   if (on && off) throw new MeridianError('INVALID_ARGUMENT', 'give only one of --on and --off')
   await withDatabases(context, named, options, async (all) => {
+    // The keyspace is the databases' common name, such as `shop`. `readInstallation` also refuses one where Meridian is missing.
     let keyspace = ''
     for (const db of all.values()) ({ keyspace } = await readInstallation(db))
     if (on || off || exempt || include) await change([...all.values()], options)
@@ -50,11 +51,13 @@ export async function runClaims(
         database,
         isOn: (await readClaimSettings(db))?.isOn === true,
         indexes: await readClaimStates(db),
+        // The unique indexes that never get claims, such as those that include the tenant column.
         skippedIndexes: await readSkippedIndexes(db),
       })),
     )
     const settings = await Promise.all([...all.values()].map(readClaimSettings))
-    // `includedUuidKeys` is set, even if empty, where primary keys of type uuid are exempt by default.
+    // Random UUIDs do not collide, so newer keyspaces exempt primary keys of type uuid by default. Only they have the setting
+    // `includedUuidKeys`, which lists the keys that are claimed nevertheless, and may be empty.
     const hasUuidDefault = settings.some((each) => each?.includedUuidKeys !== undefined)
     context.terminal.show(
       () => ({ databases }),
@@ -82,7 +85,7 @@ export async function runClaims(
   })
 }
 
-/** For a keyspace that began before primary keys of type uuid were exempt by default, and still claims them. */
+/** Advises to exempt the primary keys of type uuid, in a keyspace that claims them by default. */
 function uuidAdvice(keyspace: string, states: readonly ClaimState[]): string[] {
   const keys = states.filter(({ state, isUuidKey }) => isUuidKey && (state === 'claimed' || state === 'filling'))
   if (keys.length === 0) return []
@@ -95,12 +98,14 @@ function uuidAdvice(keyspace: string, states: readonly ClaimState[]): string[] {
 
 /**
  * Merges the stored settings of all databases, applies the options, and stores the result in each. So the databases end up with
- * the same settings even if an earlier run was interrupted. `wasOn` records that claims are on, or ever have been.
+ * the same settings even if an earlier run was interrupted. `wasOn` records that claims are on, or ever have been, because their
+ * table is replicated from then on.
  */
 async function change(all: readonly Database[], { on, off, exempt = [], include = [] }: ClaimsOptions): Promise<void> {
   const before = (await Promise.all(all.map(readClaimSettings))).filter((each) => each !== undefined)
   const states = (await Promise.all(all.map(readClaimStates))).flat()
-  // An index that replaces an exempt one inherits its exemption, which the stored settings may not name yet.
+  // An index that replaces an exempt one inherits its exemption, which the stored settings may not name yet. An index that is
+  // exempt only by default has a `reason`, and is not added to the stored list.
   const inherited = states
     .filter(({ state, reason }) => state === 'exempt' && reason === null)
     .map(({ index }) => index)
@@ -114,9 +119,10 @@ async function change(all: readonly Database[], { on, off, exempt = [], include 
     )
   const isOn = on === true || (!off && before.some((each) => each.isOn))
   const hadClaims = before.some(({ wasOn }) => wasOn)
-  // A keyspace that has claimed its UUID primary keys goes on doing so.
+  // UUID primary keys become exempt by default only if the keyspace has never had claims. Otherwise it keeps its default.
   const hasUuidDefault = !hadClaims || before.some((each) => each.includedUuidKeys !== undefined)
   const includedUuidKeys = before.flatMap((each) => each.includedUuidKeys ?? [])
+  // Each choice replaces an earlier one for the same index. If both options name an index, `--include` wins.
   const settings = withChoices(
     { isOn, wasOn: isOn || hadClaims, exempt: exempted, ...(hasUuidDefault && { includedUuidKeys }) },
     { exempt: exempt.filter((index) => !include.includes(index)), include },

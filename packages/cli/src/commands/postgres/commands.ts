@@ -1,7 +1,14 @@
 // Declares the subcommands of `meridian postgres`, with their options and help. Each imports its code only when it runs.
+//
 // In the help, a keyspace is the tenants of one database, such as `shop`, and its node pool is its databases in all regions. An
-// agent is the process that manages one database. The home is the region that writes global rows, such as users. A stream is
-// logical replication between two databases. The quarantine lists the transactions that a failover has lost.
+// agent is the process that manages one database. The home is the region that writes global rows, such as users. The tables file
+// is the YAML file that gives each table a kind: tenant, global, local (each region has its own rows) or shared (the user fills
+// it alike everywhere). REVIEW marks an uncertain guess in it.
+//
+// The fence is the triggers that refuse writes to tenants that a database does not own. To open a keyspace or a range lets its
+// owner write it. A stream is logical replication between two databases, and a copy is the rows that it has brought. A
+// restriction limits the regions that may store a tenant. The quarantine lists the transactions that a failover has lost. Exit
+// code 6 means that the command has worked, and has found a problem.
 import type { Command } from 'commander'
 import { durationMs, keyspaceName, parseShardId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
@@ -45,7 +52,7 @@ export function addPostgresCommands(program: Command): Command {
   return postgres
 }
 
-/** A command that connects to databases. */
+/** Declares a subcommand that connects directly to the databases that its arguments name. */
 function onDatabases(postgres: Command, name: string, summary: string, description: string): Command {
   return postgres
     .command(name)
@@ -193,6 +200,9 @@ function addVerifyCommand(postgres: Command): void {
   withExamples(verify, 'meridian postgres verify shop')
 }
 
+/**
+ * A read across tenants also sees the replicated rows of other regions. Read checks make sure that those are recent and whole.
+ */
 function addReadChecksCommand(postgres: Command): void {
   const checks = onDatabases(
     postgres,
@@ -300,6 +310,7 @@ function addRepairCommands(postgres: Command): void {
   withExamples(recopy, 'meridian postgres recopy postgres://agent@db.eu-west/shop --tenant shop/42')
 }
 
+/** A database normally writes only under a lease, a time-limited right that its agent renews. These commands override that. */
 function addForceCommands(postgres: Command): void {
   const url = "postgres://USER@HOST:PORT/DATABASE, with the agent's role"
   const open = postgres

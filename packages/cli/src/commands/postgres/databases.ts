@@ -15,8 +15,9 @@ import { REGIONS } from '../../paths.ts'
 import type { CommandContext } from '../../program/program.ts'
 
 interface FindOptions {
+  /** `--config`: the `meridian.yaml` to read, instead of searching this machine for one. */
   readonly config?: string
-  /** A bare word that is no node pool of this machine is the name of a database, as in psql. */
+  /** If set, a bare word that names no node pool of this machine is taken as the name of a database, as in psql. */
   readonly takesDatabaseName?: boolean
 }
 
@@ -37,16 +38,22 @@ function assertDistinct(found: readonly FoundDatabase[]): void {
   if (twice !== undefined) throw new MeridianError('INVALID_ARGUMENT', `${twice} is named twice`)
 }
 
+/** An argument of this form may name a node pool. A URL or a connection string never has it. */
 const POOL = /^[a-z][a-z0-9-]*$/
+/** The configuration of a region, or of one host of a region, below a folder of regions. */
 const CONFIGS = '{*,*/*}/meridian.yaml'
 
-/** @throws MeridianError CONFIG_INVALID, one line `file:line:col path: message` per problem. */
+/**
+ * Reads the tables file, the YAML file that says which tables belong to tenants.
+ *
+ * @throws MeridianError CONFIG_INVALID, one line `file:line:col path: message` per problem.
+ */
 export async function loadTables(file: string | undefined): Promise<Tables | undefined> {
   return file === undefined ? undefined : parseYaml(tablesFile, await readConfig(file), file)
 }
 
 /**
- * Runs `work` with a connection to each database, by its name for people. Ctrl-C closes them.
+ * Runs `work` with a connection to each database, keyed by its agent's name or else its address. Ctrl-C closes them.
  *
  * @param named URLs, or the name of one pool
  */
@@ -68,6 +75,7 @@ export async function withDatabases<T>(
     const db = await connect(place.address, {
       connectTimeoutMs: context.options.timeoutMs,
       statementTimeoutMs: options.statementTimeout,
+      // Sets `client_connection_check_interval`, so that the server stops a running statement soon after Ctrl-C.
       clientCheckMs: 1_000,
     })
     const close = (): void => void db.end().catch(() => {})
@@ -106,10 +114,10 @@ export async function findDatabases(
 /**
  * Finds the databases of a keyspace: those that `--database` names, or else those of its node pool.
  *
- * @param known.pool Without it, the pool is assumed to have the name of its keyspace, as it usually has. Only otherwise does
- *   this ask the control plane, which may be lost.
- * @param known.region A lab has the configurations of all regions on one machine, and each reaches the databases as its region
- *   does. That of this region is preferred.
+ * @param known.pool the keyspace's pool. Without it, a pool with the keyspace's name is tried, which is the usual case. The
+ *   control plane may be down, so it is asked only if that fails.
+ * @param known.region the region whose `meridian.yaml` is preferred. A test cluster has those of all regions on one machine,
+ *   each with the URLs by which its own region reaches the databases.
  */
 export async function findKeyspaceDatabases(
   context: CommandContext,
@@ -126,6 +134,7 @@ export async function findKeyspaceDatabases(
         )
   const found = await find(options.database ?? [pool ?? keyspace]).catch(async (error: unknown) => {
     if (options.database !== undefined || pool !== undefined) throw error
+    // The map, the cluster's routing information, names each keyspace's pool. If it cannot be had, report the first error.
     await using connection = await connectToCluster(context, { need: 'map' }).catch(() => Promise.reject(error))
     return await find([poolOf(connection.client, keyspace)])
   })
@@ -133,7 +142,11 @@ export async function findKeyspaceDatabases(
   return found
 }
 
-/** @throws MeridianError KEYSPACE_UNKNOWN; INVALID_ARGUMENT if the sample key-value store has the keyspace, and not PostgreSQL */
+/**
+ * Returns the node pool of a keyspace. Only the keyspaces of Meridian's sample key-value store have none.
+ *
+ * @throws MeridianError KEYSPACE_UNKNOWN; INVALID_ARGUMENT for such a keyspace
+ */
 export function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): string {
   const [range] = router.map.global.ranges.list(keyspace)
   if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
@@ -148,6 +161,7 @@ async function urlsOfPool(
   { config: file, takesDatabaseName = false }: FindOptions,
 ): Promise<(readonly [string, string])[] | undefined> {
   const { data, region } = context.options
+  // Search the data folder of a local test cluster, then this machine's own configuration, then the system's.
   const folders = [...new Set([join(data, 'regions'), REGIONS, '/etc/meridian'])]
   const found = folders.flatMap((cwd) =>
     globSync(CONFIGS, { cwd })
@@ -158,6 +172,7 @@ async function urlsOfPool(
     const config = await loadProcessConfig(path)
     const agent = config.agents?.find((each) => each.pool === pool)
     if (agent !== undefined && (region === undefined || region === config.region))
+      // `peers` has the URLs of the pool's other databases, by the names of their agents.
       return [[agent.id, agent.url], ...Object.entries(agent.peers)]
   }
   if (takesDatabaseName) return undefined
@@ -179,6 +194,8 @@ export function explained(error: unknown): unknown {
     return new MeridianError('UNAVAILABLE', 'a statement took too long. Allow more with --statement-timeout', {
       cause: error,
     })
+  // Only errors of PostgreSQL have a `severity`, and those of the network have codes such as ECONNREFUSED. Others stay
+  // unchanged.
   if (!('severity' in error) && !/^E[A-Z]+$/.test(code) && !/connection/i.test(error.message)) return error
   const detail = 'detail' in error && typeof error.detail === 'string' ? `\n${error.detail}` : ''
   if (code === '42703') {

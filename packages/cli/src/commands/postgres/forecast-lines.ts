@@ -22,11 +22,13 @@ function fitted(text: string, width: number): string {
 
 /** @param width of the screen; undefined shows all statements, whole */
 export function forecastLines(forecast: Forecast, width: number | undefined): string[] {
+  // `unknown` says what the forecast could not see. `calls` counts the executions on tenant tables since the date `since`.
   const { unknown, calls, since, refusedAfterMove, refusedAfterRestriction, review } = forecast
   const gaps = unknown.map((text) => `It is unknown which statements would break: ${text}.`)
   const { refusedAwayFromHome, forwardedAfterRestriction: forwarded } = forecast
   if (calls + refusedAfterMove.length + refusedAwayFromHome.length === 0) return gaps.map(printable)
-  // A keyed statement needs only the rows of one tenant. The others need the rows of all tenants.
+  // A keyed statement finds its tenant by a key, such as an id, and needs only that tenant's rows in the database where it runs
+  // (`row-in-copy`). The others need the rows of all tenants.
   const isKeyed = ({ need }: RankedStatement): boolean => need === 'row-in-copy'
   const needsAll = (statement: RankedStatement): boolean => !isKeyed(statement)
   const sections = [
@@ -40,6 +42,7 @@ export function forecastLines(forecast: Forecast, width: number | undefined): st
   ] as const
   const fit = (text: string): string => (width === undefined ? text : fitted(text, Math.max(width - INDENT, 40)))
   const lines = sections.flatMap(([title, statements]) => {
+    // An empty section says "none seen", except for these two, which are left out.
     if (statements.length === 0)
       return statements === review || statements === refusedAwayFromHome ? [] : [`${title}: none seen`]
     const shown = width === undefined ? statements : statements.slice(0, SHOWN_MAX)
@@ -47,6 +50,7 @@ export function forecastLines(forecast: Forecast, width: number | undefined): st
     return [
       `${title}: ${counted(statements.length, 'statement')}${more > 0 ? ` (${more} more with --all)` : ''}`,
       ...shown.flatMap((each) => {
+        // Some statements fail only if their rows belong to two regions, so that condition is printed before the reason.
         const when =
           statements === refusedAfterMove && each.need === 'rows-of-one-owner'
             ? 'if its rows have two owners: '

@@ -28,13 +28,17 @@ export interface InspectOptions extends DatabaseOptions {
 export async function runInspect(context: CommandContext, url: string, options: InspectOptions): Promise<void> {
   const { terminal } = context
   const { tenant, keyspace, out } = options
+  // `takesDatabaseName` accepts a bare database name in place of a URL, as psql does.
   await withDatabases(context, [url], { ...options, takesDatabaseName: true }, async (databases) => {
     const [db] = databases.values()
     if (db === undefined) throw new Error('assertion: no database')
     if (tenant === undefined) return showCandidates(context, db, out)
+    // `tenant` names the table of the tenants, or the tenant column. `keyspace` is the name that Meridian will use for this
+    // database.
     const found = await inspect(db, tenant, keyspace)
     const text = tablesFileText(found)
     const ofKind = (wanted: string) => found.tables.filter(({ kind }) => kind === wanted)
+    // The forecast reads pg_stat_statements. `found.column` is the tenant column of every table that names no other.
     const statements = await forecast(db, {
       tables: ofKind('tenant').map((table) => ({ ...table, column: table.column ?? found.column })),
       global: ofKind('global'),
@@ -45,6 +49,7 @@ export async function runInspect(context: CommandContext, url: string, options: 
       options.all === true ? undefined : Math.min(terminal.layout.width, WIDTH_MAX),
     )
     if (out !== undefined) await save(out, text, options.force === true)
+    // A table with a `problem` cannot have its kind until its definition changes. A `doubt` only needs the user's review.
     const unfit = found.tables.filter(({ problem }) => problem !== undefined)
     terminal.show(
       () => ({ ok: unfit.length === 0, ...found, text, statements }),
@@ -63,6 +68,7 @@ export async function runInspect(context: CommandContext, url: string, options: 
   })
 }
 
+/** Without `--tenant`, lists the likely values for it. `isClear` means that the first is far likelier than the others. */
 async function showCandidates(context: CommandContext, db: Database, out: string | undefined): Promise<void> {
   const { candidates, isClear } = await proposeTenants(db)
   const [first] = candidates

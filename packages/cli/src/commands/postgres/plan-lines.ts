@@ -12,14 +12,22 @@ import { reportLines, WIDTH_MAX } from './finding-lines.ts'
 import { byDanger } from './finding-order.ts'
 import { byHandLines, standbyLines } from './restart-lines.ts'
 
-/** What `adopt` asks about. */
+/**
+ * The plan to confirm. From `AdoptionPlan` it has the `databases` with their steps, the `source` (the database whose schema and
+ * rows the others get), the `findings` (its warnings), and the `limits` (what the application can no longer do afterwards).
+ */
 export interface Proposal extends AdoptionPlan {
+  /** Meridian's name for the database's tenants, such as `shop`. Opening the keyspace gives them their first owner region. */
   readonly keyspace: string
   /** The name of the tables file. */
   readonly file: string
+  /**
+   * Each has the `table`, the `list` of the file that it is in (its kind, such as `global`), and the `doubt` about that guess.
+   */
   readonly reviews: readonly Review[]
 }
 
+/** One database with its `steps`, and the settings that need a `restart` of its server. */
 type Planned = AdoptionPlan['databases'][number]
 
 /** A plan with more screen rows than this is summarized. */
@@ -32,9 +40,12 @@ export function planLines(layout: Layout, plan: Proposal, isWhole: boolean): str
   const { reviews, findings, databases, source } = plan
   const { claimed = [], unclaimed = [] } = plan.claims ?? {}
   const width = Math.min(layout.width, WIDTH_MAX)
+  // A claimed index lists the statements that change its values (`writes`). An unclaimed one has the `reason` why it is left
+  // out.
   const byReason = [...Map.groupBy(unclaimed, ({ reason }) => reason).values()]
   const whole = arranged(plan, {
     reviews: reviews.map(({ list, table, doubt }) => printable(`  ${table} (${list}): ${doubt}`)),
+    // The report's first line is the name of the database, which is dropped.
     warnings: reportLines(layout, [{ database: source, findings }])
       .slice(1)
       .filter(Boolean),
@@ -43,7 +54,8 @@ export function planLines(layout: Layout, plan: Proposal, isWhole: boolean): str
     steps: databases.flatMap(stepLines),
   })
   const rows = whole.reduce((sum, { length }) => sum + (Math.ceil(length / width) || 1), 0)
-  // What a person must do for a restart is never cut.
+  // These lines are never cut: they name the settings that the user must change by hand, on the server or its physical standbys,
+  // before a restart.
   const byHand = databases
     .flatMap((planned) => [...standbyLines(planned), ...byHandLines(planned.database, planned.byHand ?? [])])
     .map(printable)
@@ -69,6 +81,7 @@ export function planLines(layout: Layout, plan: Proposal, isWhole: boolean): str
   return [...cut, 'This is a summary. --all prints every mark, warning, index and statement.', ...byHand, '']
 }
 
+/** Puts the lines of each section, whole or summarized, in order and under their headings. */
 function arranged(plan: Proposal, parts: Record<keyof typeof ROWS, readonly string[]>): string[] {
   const { keyspace, source, file, reviews, warnings, limits } = plan
   const { claimed = [], unclaimed = [] } = plan.claims ?? {}
@@ -140,6 +153,7 @@ const briefReviews = (reviews: readonly Review[]): string[] =>
     (rest) => `and ${rest.length} more: ${rest.map(({ table }) => table).join(', ')}`,
   )
 
+/** One row for each kind of warning (`code`), with its count and an example. The most dangerous kinds come first. */
 function briefWarnings(findings: readonly Finding[]): string[] {
   const byCode = (some: readonly Finding[]): Finding[][] => [...Map.groupBy(some, ({ code }) => code).values()]
   const labelOf = (same: readonly Finding[]): string => `${same.length} ${same[0]?.code}`
@@ -154,6 +168,8 @@ function briefWarnings(findings: readonly Finding[]): string[] {
 /** Databases with the same steps share their rows. */
 function briefSteps(databases: readonly Planned[], width: number): string[] {
   const summaries = [...Map.groupBy(databases, (planned) => summaryOf(planned, width))]
+  // The groups divide the section's rows among them, less one each for the heading. Text beyond a group's rows goes into its
+  // last row, which `planLines` cuts.
   const rows = Math.max(2, Math.floor((ROWS.steps + 2) / summaries.length) - 1)
   return summaries.flatMap(([summary, same]) => {
     const lines = wrapText(summary, width - 2)
@@ -164,7 +180,7 @@ function briefSteps(databases: readonly Planned[], width: number): string[] {
   })
 }
 
-/** A restart comes first, because it needs a person. */
+/** Summarizes a database's steps in one text. A restart comes first, because it needs a person. */
 function summaryOf(planned: Planned, width: number): string {
   const { steps } = planned
   // A step `via` adds the tenant column to a child table, from its parent. Any other code names a problem that the step fixes.

@@ -21,7 +21,11 @@ import { DRY_RUN } from './setup.ts'
 
 const POLL_EVERY_MS = 250
 
-/** Runs `postgres rejoin --all`. Every step can be repeated, and the agents begin only after the last one. */
+/**
+ * Runs `postgres rejoin --all`. Every step can be repeated, and the agents begin only after the last one.
+ *
+ * @param wait how long to wait for the ranges to open, ms
+ */
 export async function rejoinAll(
   context: CommandContext,
   databases: ReadonlyMap<string, Database>,
@@ -29,18 +33,23 @@ export async function rejoinAll(
 ): Promise<void> {
   const { terminal, clock, signal } = context
   const restored = await RestoredDatabases.read(databases)
+  // The map is the cluster's routing information: each range, with its owner region.
   await using connection = await connect(context, { need: 'map' })
   const { client } = connection
   const plan = await planRejoin(context, client, restored)
+  // For the report: `parts` says which region's backup has the newest rows of each interval of tenants, and `logins` lists the
+  // roles that can log in to the restored databases.
   const { keyspace, ranges, parts, schemaVersion, logins } = plan
+  // True if an earlier, interrupted run has got past `keepNewest` below. Only the release and the wait are left then.
   const { hasChosenCopies } = restored
+  // Sets the cluster's schema version back to the one with the digest (hash) that the backups record. `persistently` retries.
   const restoreSchema = (validateOnly: boolean): Promise<unknown> =>
     persistently(context, () =>
       client.calls
         .of(BackupServiceDefinition, callOptions(context))
         .restoreSchema({ keyspace, digest: restored.schema.digest, validateOnly }),
     )
-  // `hasChosenCopies` means that an earlier run has got past `keepNewest`. This call only validates.
+  // Check before the confirmation that the cluster would accept that version. This changes nothing.
   if (!hasChosenCopies) await restoreSchema(true)
   const erasures = hasChosenCopies
     ? []
@@ -63,8 +72,8 @@ export async function rejoinAll(
     await restored.lock()
     await restoreSchema(false)
     await awaitSchema(context, client, plan)
-    // Prepared transactions remain from two-phase commits across regions. Each is committed or rolled back, as its origin has
-    // recorded.
+    // A transaction that writes both a tenant and another region's global rows commits in two phases, so the backups can contain
+    // prepared transactions. Each is committed or rolled back, as the tenant's database has recorded.
     endedTransactions = await restored.endPreparedTransactions()
     // Choose one copy of each range, and remove the replication that the backups contain. No row is deleted yet.
     await restored.keepNewest()
@@ -96,6 +105,8 @@ export async function rejoinAll(
 /** Waits until each region knows the restored schema version. A region that does not would order its agent to migrate again. */
 function awaitSchema(context: CommandContext, client: MeridianClient, plan: RejoinPlan): Promise<void> {
   return persistently(context, async () => {
+    // A rollout distributes a schema version. `withRegions` makes the server ask every region about it, and `local: false` makes
+    // it read the global tier instead of its own copy. A region that does not answer has an `error`.
     const request = { kind: 'schema', name: plan.keyspace, withRegions: true, local: false }
     const { regions } = await rolloutCalls(context, client).getRollout(request)
     const silent = regions.find(({ region, error }) => error !== '' && plan.regions.some((each) => each === region))

@@ -15,6 +15,7 @@ import { loadTables, withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
 
 export interface SetupOptions extends DatabaseOptions {
+  /** The path of the tables file, which says which tables belong to tenants. Default: the tables that are installed. */
   readonly tables?: string
   readonly dryRun?: boolean
   readonly streams?: boolean
@@ -60,19 +61,23 @@ export async function runInstall(
     const trial = trialOf(context, options, addresses)
     const { tables, databases: checked, streamsTried } = await check([...databases.values()], file, trial)
     const reports = reportsOf(databases, checked)
+    // A finding of the severity `refused` blocks the installation. A `warning` does not.
     if (countOf(reports, 'refused') > 0) return showReports(context, reports, streamsTried)
     const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
     if (options.adopt === true && checked[0]?.installed === true)
       terminal.note('--adopt has no effect: only the first installation decides it')
-    // Claims keep unique values unique in all regions. A tables file with the key `claims` switches them on in the first
-    // installation. A database that is added later copies the settings of one that has the fence (`model`).
+    // A claim is a record, in one region, of a value of a unique index, so that no two regions can accept the same value. A
+    // tables file with the key `claims` switches claims on in the first installation. A database that is added later copies the
+    // settings of one that has the fence (`model`).
     const model = [...databases.values()].find((_, at) => checked[at]?.installed)
     const claims = tables.claims && (model === undefined ? CLAIMS_ON : await readClaimSettings(model))
     if (claims === CLAIMS_ON) terminal.note('the tables file has the key "claims", so unique values are claimed')
     const plans: (Plan & Report & { readonly adopted: boolean })[] = []
     for (const [at, [database, db]] of [...databases].entries()) {
       const report = reports[at]
+      // `keyType` is the type of the tenant column. `check` refuses a database for which it finds none.
       if (report?.keyType === undefined) throw new Error(`assertion: ${database} passed without a key type`)
+      // Only a first installation adopts. If all databases are empty, `--adopt` lets the first one take writes at once.
       const adopted = !report.installed && (report.hasRows || (at === 0 && isEmpty && options.adopt === true))
       const steps = await installSteps(db, tables, { keyType: report.keyType, adopt: adopted, claims })
       const onStep = ({ title }: Step): void => terminal.progress(`${database}: ${title}`)
@@ -93,6 +98,7 @@ export async function runInstall(
         : installed
           ? ''
           : ', and takes writes once it owns a range'
+    // The keyspace is Meridian's name for these databases' tenants, such as `shop`. The agents each manage one of the databases.
     const { keyspace } = tables
     terminal.show(
       () => ({ ok: true, dryRun, keyspace, streamsTried, databases: plans.map(withTitles) }),
@@ -128,6 +134,7 @@ const reportsOf = (databases: ReadonlyMap<string, Database>, checked: readonly C
 const countOf = (reports: readonly Report[], wanted: 'refused' | 'warning'): number =>
   reports.flatMap(({ findings }) => findings).filter(({ severity }) => severity === wanted).length
 
+/** Returns a plan for the JSON output, with only the title and the SQL of each step. */
 export const withTitles = <T extends Plan>(plan: T): object => ({
   ...plan,
   steps: plan.steps.map(({ title, sql }) => ({ title, sql })),
@@ -136,6 +143,7 @@ export const withTitles = <T extends Plan>(plan: T): object => ({
 function showReports(context: CommandContext, reports: readonly Report[], streamsTried: boolean, all = false): void {
   const { terminal } = context
   const [refused, warnings] = [countOf(reports, 'refused'), countOf(reports, 'warning')]
+  // The unique indexes that get no claims, so that Meridian does not compare their values across regions.
   const skipped = reports.flatMap(({ skippedIndexes = [] }) => skippedIndexes)
   const skippedCount = new Set(skipped.map(({ index }) => index)).size
   const skippedSummary = `Unique indexes that get no claims: ${skippedCount}. meridian postgres check --all names them, and says why.`

@@ -83,6 +83,7 @@ function addShow(group: Command): void {
     .action(async (place: Place | undefined, options: { watch?: boolean }, self: Command) => {
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'map', follow: options.watch ?? false })
+      // The map is the client's copy of the cluster's routing information. With `follow`, it is kept current for `--watch`.
       const { map } = connection.client.router
       if (place !== undefined && map.global.ranges.list(place.keyspace).length === 0)
         throw missingKeyspace(connection.client.router, place.keyspace)
@@ -90,7 +91,8 @@ function addShow(group: Command): void {
         const { layout } = context.terminal
         const all = map.global.ranges.list(place?.keyspace).filter((range) => place === undefined || isIn(place, range))
         const silent = await silentRegions(context, connection.client)
-        // Ranges with a node pool are those of PostgreSQL.
+        // A range with a `pool` (a named set of databases) is stored in PostgreSQL, and the others in the sample key-value
+        // store. For the former, also fetch each replica's state, which names what keeps it from replicating.
         const pooled = all.filter(({ pool }) => pool !== undefined)
         const rows = await replicaRows(context, connection.client, pooled, silent)
         const ranges = replicationOf(map, all, silent, rows)
@@ -204,6 +206,7 @@ function addSet(group: Command): void {
         ...(replicas !== undefined && { replicas: Number(replicas) }),
         ...(spread !== undefined && { spread }),
         ...(leaders !== undefined && { leaderZones: leaders }),
+        // `spares` is the stored name of `--replacements`.
         ...(spares !== undefined && { spares }),
         ...(splitSize !== undefined && { splitBytes: splitSize }),
         ...(splitRequests !== undefined && { splitRequests }),
@@ -225,9 +228,11 @@ function addSet(group: Command): void {
       )
       const [complaint] = ranges.flatMap((range) => replicationComplaint({ ...range, ...policy }) ?? [])
       if (complaint !== undefined) throw new MeridianError('INVALID_ARGUMENT', `nothing was changed: ${complaint}`)
+      // The wanted standbys of a range: those of `--standbys`, without the range's own owner.
       const others = ({ owner }: RangeDescriptor): RegionId[] => (standbys ?? []).filter((region) => region !== owner)
       const changed = new Map<RangeId, RangeDescriptor>()
-      // Commits a change in batches, or only computes its result in a dry run. `changed` collects the new records.
+      // Commits a change in batches that each fit one etcd transaction. In a dry run, `foreseen` only computes the result.
+      // `changed` collects the new records, so that a later change builds on them.
       const change = async (
         some: readonly RangeDescriptor[],
         commandFor: (batch: readonly RangeDescriptor[]) => Change,
@@ -250,19 +255,21 @@ function addSet(group: Command): void {
             kind: 'assign',
             keyspace,
             assignments: batch.map((range) => ({ start: range.start, owner: range.owner, standbys: listOf(range) })),
-            // The lists are meant for the owners that were read above.
+            // The server refuses the change if one of these ranges has got another owner or other bounds since it was read.
             expected: batch,
           }),
         )
       const [first, ...rest] = ranges
+      // Whether standbys are being set for several ranges of a keyspace that has global rows. Only such a keyspace has that
+      // note.
       const hasHome =
         standbys !== undefined &&
         first !== undefined &&
         rest.length > 0 &&
         (await globalRowsNote(connection.client, first, call)) !== undefined
       // The first range has the global rows, such as users, and its owner is the home. Every region that owns tenants needs
-      // those rows, so it stays a standby of the first range (`kept`). A new standby gets them first, and a former one loses
-      // them last.
+      // those rows, so it stays a standby of the first range (`kept`). A new standby must get the global rows before any
+      // tenants, and a former one must lose them last.
       const kept = hasHome
         ? [...new Set(rest.map(({ owner }) => owner))].filter(
             (each) => each !== first.owner && !standbys.includes(each),
@@ -282,6 +289,8 @@ function addSet(group: Command): void {
         (batch) => ({ kind: 'set-replication', keyspace, starts: batch.map(({ start }) => start), policy }),
       )
       const now = ranges.map((range) => changed.get(range.rangeId) ?? range)
+      // Warn of regions with fewer nodes than replicas, and of ranges whose standbys all share the data center (site) of the
+      // owner.
       const warnings = (replicas ?? standbys) === undefined ? [] : nodeShortages(router.map, now)
       warnings.push(...oneSiteWarnings(connection.client, now))
       if (kept.length > 0)
@@ -316,7 +325,7 @@ function addSet(group: Command): void {
   )
 }
 
-/** A zone without nodes is no error: they may come later. */
+/** Returns a note for each wanted zone that has no node. That is no error, because nodes may be added later. */
 function emptyZoneNotes(map: RouteMap, wanted: readonly ZoneId[]): string[] {
   const nodes = [...map.global.regions.keys()].flatMap((id) => map.region(id).nodes.values())
   const zones = new Set(nodes.map(({ zone }) => zone))
@@ -330,9 +339,11 @@ function send(control: Control, operation: OperationId, change: Change, call: Ca
     : control.setReplication(operation, change.keyspace, change.starts, change.policy, call)
 }
 
+/** Parses a list with commas. The word `nothing`, such as "any", stands for the empty list. */
 const listed = (text: string, nothing: string): readonly string[] =>
   text === nothing ? [] : text.split(',').map((part) => part.trim())
 
+/** Parses a size in bytes. Here and in `rateLimit`, "never" is stored as 0. */
 function sizeLimit(text: string): number {
   const bytes = text === 'never' ? 0 : parseByteSize(text)
   if (bytes === undefined)

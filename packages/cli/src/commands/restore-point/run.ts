@@ -16,8 +16,10 @@ import { explained, findKeyspaceDatabases } from '../postgres/databases.ts'
 import { listLines, pointLines, shownPoint } from './print.ts'
 
 export interface PointOptions {
+  /** The URLs of the databases. Without them, they come from a `meridian.yaml` on this machine, or from the one in `config`. */
   readonly database?: readonly string[]
   readonly config?: string
+  /** The longest time for which writes may pause, ms. */
   readonly pause?: number
   readonly dryRun?: boolean
 }
@@ -45,13 +47,15 @@ export async function runCreate(
     return terminal.note(DRY_RUN_NOTE)
   }
   const created = await createPoint(order).catch(rethrow)
-  // The targets are valid, and must be printed, even if no database answers any more.
+  // Read the point back, with the state of WAL archiving. Its recovery targets are valid, so they are printed even if that
+  // fails.
   const found = await readAll(context, keyspace, addresses).catch(() => undefined)
   const point = shownPoint(created, found?.archivers ?? [])
   terminal.show(
     () => point,
     () => pointLines(point),
   )
+  // The exit code `findings` means that the command has worked, with a negative result: here, that no database shows the point.
   if (!found?.points.some((each) => each.name === name)) context.exitWith(EXIT_CODES.findings)
 }
 
@@ -74,6 +78,7 @@ export async function runShow(
   options: PointOptions,
 ): Promise<void> {
   const { points, archivers, unread } = await readAll(context, keyspace, await addressesOf(context, keyspace, options))
+  // If several points have this name, show the newest.
   const stored = points.findLast((each) => each.name === name)
   if (stored === undefined)
     throw new MeridianError(
@@ -85,9 +90,11 @@ export async function runShow(
     () => point,
     () => pointLines(point),
   )
+  // `archived` means that every database has archived its WAL up to its recovery target. Otherwise a restore may not reach it.
   if (point.state !== 'archived') context.exitWith(EXIT_CODES.findings)
 }
 
+/** Throws an error of PostgreSQL or of the connection as a MeridianError, so that it is not reported as a bug of this program. */
 function rethrow(error: unknown): never {
   throw explained(error)
 }
@@ -105,6 +112,7 @@ interface Found {
   /** The oldest comes first. */
   readonly points: readonly RestorePoint[]
   readonly archivers: readonly Archiver[]
+  /** The databases that could not be read. */
   readonly unread: readonly { readonly address: string; readonly reason: string }[]
 }
 
@@ -121,6 +129,7 @@ async function readAll(
     const served = (await readInstallation(db)).keyspace
     if (served !== keyspace)
       throw new MeridianError('INVALID_ARGUMENT', `the database serves the keyspace ${served}, not ${keyspace}`)
+    // Several databases store the same point, so the map removes the duplicates.
     for (const point of await readPoints(db)) points.set(`${point.name} ${point.createdAt}`, point)
     const archiver = await readArchiver(db)
     if (archiver !== undefined) archivers.push(archiver)

@@ -1,6 +1,7 @@
 // `meridian schema baseline` records the tables that the databases of a keyspace have now as a schema version, without running
-// any SQL of a migration. It refuses if the databases differ. With a folder and `--at`, the migration files up to that one
-// count as applied, so `schema apply` continues after them.
+// any SQL of a migration. A keyspace is one application's tenants, such as `shop`, with a database in each region. The command
+// refuses if those databases differ. With a folder and `--at`, the migration files up to that one count as applied, so `schema
+// apply` continues after them.
 import { baselineOf, definitionOf, filesUpTo, readSchema } from '@meridian/postgres/migrations'
 import type { Schema } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
@@ -38,10 +39,13 @@ export async function runBaseline(
     throw new MeridianError('INVALID_ARGUMENT', message)
   }
   const folder = path === undefined ? undefined : migrationsIn(path)
+  // A problem of the severity `refused` in the migration files prevents the baseline.
   const problems = folder?.problems.filter(({ severity }) => severity === 'refused') ?? []
   const named = folder === undefined || at === undefined || problems.length > 0 ? undefined : filesUpTo(folder, at)
 
+  // Without `--database`, the map (the cluster's routing information) must name the keyspace's pool: its set of databases.
   await using connection = await connect(context, { need: options.database === undefined ? 'map' : 'nothing' })
+  // The keyspace's active schema version, as the cluster has it. Its `state.files` are the migration files applied so far.
   const present = await readPresent(context, connection.client, keyspace)
   const found = await readAll(context, keyspace, options.database ?? [poolOf(connection.client, keyspace)], options)
   const [first] = found
@@ -50,14 +54,17 @@ export async function runBaseline(
   const tables = tablesOf(first.schema)
   const databases = found.map(({ database, schema }) => ({
     database,
+    // `baselineOf` builds a version without steps. Its field `baseline` is a hash of the table definitions.
     digest: baselineOf(schema, []).baseline,
     differences: differences(tables, tablesOf(schema)),
   }))
   const ok = problems.length === 0 && databases.every((each) => each.differences.length === 0)
 
   const { state } = present
+  // Without a folder, the files that counted as applied before still do.
   const version = baselineOf(first.schema, named ?? state.files)
   // A rollout distributes the version to all regions. Nothing is applied, so it need not wait (soak) between regions.
+  // `checkOnly: false` makes the version active instead of only validating it, and `wait` awaits the rollout's end.
   const start = { ...options, policy: policyOf({ soak: '0' }), checkOnly: false, wait: true }
   const rollout =
     ok && !dryRun ? await rollOut(context, present, [{ version, schema: first.schema }], start) : undefined

@@ -1,11 +1,13 @@
-// `meridian schema run` lets a migration tool, such as Prisma, change all databases directly. This file records the result in
-// the control plane as a new schema version. A rollout distributes a version to the agents, which each manage one database.
+// `meridian schema run` lets a migration tool, such as Prisma, change all databases of a keyspace (one application's tenants)
+// directly. This file records the result in the control plane as a new schema version. A rollout distributes a version to the
+// agents, which each manage one database. Its first stage, the check, asks each agent whether it can apply the version.
 //
 // While the tool runs, no tenant may move, and no other rollout may begin. A running rollout prevents both, but the new tables
 // are known only when the tool has ended. So there are two rollouts:
-// 1. `begin` starts a placeholder, which has only the first stage, the check. The agents let that check wait while the
-//    `MigrationLogin` (the command's sessions in all databases) holds an advisory lock. So it also ends if the command dies.
-// 2. `end` waits for the placeholder to end, and then rolls out the real version.
+// 1. `begin` starts a placeholder, which has only the check. The agents delay their answers while the `MigrationLogin` (the
+//    command's sessions in all databases) holds an advisory lock. So the placeholder also ends if the command dies.
+// 2. When the tool has exited, the caller releases that lock with `login.release()`, and calls `end`. That waits for the
+//    placeholder to end, and then rolls out the real version.
 import type { MeridianClient } from '@meridian/client'
 import { baselineOf } from '@meridian/postgres/migrations'
 import type { FoundSchema, MigrationLogin, Plan } from '@meridian/postgres/migrations'
@@ -29,7 +31,7 @@ const BUSY_MS_MAX = 30_000
 /** The schema version that one `schema run` makes. */
 export class RunVersion {
   readonly #context: CommandContext
-  /** The tool's output must not be mixed with the stages of a rollout. */
+  /** The context with a terminal that prints nothing, so that a rollout's progress is not mixed into the tool's output. */
   readonly #quiet: CommandContext
   /** The keyspace's schema version and rollout, as last read from the control plane. */
   #present: Present
@@ -47,6 +49,7 @@ export class RunVersion {
   static async open(context: CommandContext, client: MeridianClient, keyspace: KeyspaceName): Promise<RunVersion> {
     const present = await readPresent(context, client, keyspace)
     const { rollout } = present
+    // A rollout that has ended in the stage `active` was aborted after its version took effect, and must be finished first.
     if (rollout !== undefined && (isUnderWay(rollout) || rollout.stage === 'active'))
       throw new MeridianError(
         'REGION_BUSY',
@@ -60,6 +63,7 @@ export class RunVersion {
    * existing tables.
    *
    * @param hold takes the advisory lock that makes the agents' checks wait
+   * @param found the tables that the databases have before the tool's changes
    */
   async begin(hold: () => Promise<void>, found: FoundSchema): Promise<void> {
     const { schema } = found
@@ -68,6 +72,7 @@ export class RunVersion {
       await this.#refresh()
     }
     await hold()
+    // `baselineOf` builds a version without steps, from the existing tables and the list of migration files applied so far.
     const version = { ...baselineOf(schema, this.#present.state.files), label: this.#label, description: RUN }
     this.#check = (await this.#rollOut(version, found, true))?.operation
   }
@@ -75,6 +80,8 @@ export class RunVersion {
   /**
    * Waits for the check to end, and makes a version of all committed changes, including those of an earlier run that died.
    *
+   * @param login must have released its advisory lock, or the check does not end
+   * @param program the tool's name, for the version's description
    * @returns the new version; undefined if nothing has changed
    */
   async end(login: MigrationLogin, program: string): Promise<Version | undefined> {
@@ -91,6 +98,7 @@ export class RunVersion {
         )
       await context.clock.sleep(POLL_EVERY_MS, context.signal)
     }
+    // Whether a database has committed a schema change that no version records yet.
     const [hasUnrecorded] = await Promise.all([login.hasUnrecorded(), this.#refresh()])
     if (!hasUnrecorded) return undefined
     const found = await login.read()
@@ -98,7 +106,8 @@ export class RunVersion {
       ...baselineOf(found.schema, this.#present.state.files),
       label: this.#label,
       description: `${RUN}: ${program}`,
-      // Each migration transaction raises this counter. By it, an agent verifies that its database has them all.
+      // A freeze is the pause of writes in which a migration transaction commits. Each database counts them, so an agent can
+      // verify by this number that its database has all of the tool's changes.
       freezes: found.freezes,
     }
     return (await this.#rollOut(version, found, false))?.active
@@ -119,14 +128,17 @@ export class RunVersion {
     checkOnly: boolean,
   ): ReturnType<typeof rollOut> {
     const { clock, signal, terminal } = this.#context
-    // The hint `run` keeps transfers away, and sends the version to all regions at once. An agent skips comparing its tables
-    // with the other databases if that hint is `hold`, or if its own tables have the digest in the hint `tables`.
+    // Hints are options of the rollout. `run`, with either value, keeps tenants from moving, and sends the version to all
+    // regions at once. An agent normally compares its tables with the other databases. It skips that for the placeholder
+    // (`hold`), or if its own tables have the hash in the hint `tables`.
     const hints = { run: checkOnly ? 'hold' : 'true', ...(tablesDigest !== undefined && { tables: tablesDigest }) }
+    // `soak` is the wait between regions. The placeholder is not awaited here, because it lasts as long as the tool runs.
     const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly, hints }
     for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * POLL_EVERY_MS, signal)) {
       try {
         return await rollOut(this.#quiet, this.#present, [{ version, schema }], start)
       } catch (error) {
+        // RANGE_BUSY means that tenants are being transferred. Try again until that has ended.
         if (!isMeridianError(error, 'RANGE_BUSY') || clock.nowMs() > endMs) throw error
         terminal.progress(`waits: ${error.message}`)
       }

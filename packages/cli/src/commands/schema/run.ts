@@ -29,7 +29,9 @@ export interface RunOptions {
   readonly global?: readonly string[]
   readonly local?: readonly string[]
   readonly shared?: readonly string[]
+  /** The longest time for which one transaction may pause the application's writes, ms. */
   readonly pause?: number
+  /** `--rows`, for a backfill: each statement that changes rows commits by itself where those rows are owned, without a pause. */
   readonly rows?: boolean
   readonly dryRun?: boolean
   readonly yes?: boolean
@@ -44,6 +46,8 @@ export async function runMigrationTool(
 ): Promise<void> {
   const { terminal, clock } = context
   const chosenKinds = await chosenKindsOf(keyspace, options)
+  // A keyspace, such as `shop`, is one application's tenants, and its pool is its databases in all regions. Without
+  // `--database`, the map (the cluster's routing information) must name that pool.
   await using connection = await connect(context, { need: options.database === undefined ? 'map' : 'nothing' })
   const version = await RunVersion.open(context, connection.client, keyspace)
   const found = await findKeyspaceDatabases(context, keyspace, options, {
@@ -59,10 +63,13 @@ export async function runMigrationTool(
     rows: options.rows,
     clock,
     note: (text) => terminal.note(text),
+    // Runs before the tool's first change, and keeps tenant moves and other migrations away until `login.release()`. `hold`
+    // takes the advisory lock for that, and `before` is the unchanged schema.
     beforeChanges: (hold, before) => version.begin(hold, before),
   })
-  // The members are the databases, and the tool gets the answers of one, the lead. `isWhole` means that every database has
-  // every tenant, and `isLeadWhole` that at least the lead does.
+  // The members are the databases, each named by its agent (`node`), the process that manages it. The tool gets the answers of
+  // one member, the lead. `isWhole` means that every database has every tenant, and `isLeadWhole` that at least the lead does.
+  // `defaults` are the settings with which the tool's session begins.
   const { members, pauseMs, defaults, isWhole, isLeadWhole } = login.databases
   const databases = members.map(({ node }) => node)
   const warning =
@@ -83,7 +90,7 @@ export async function runMigrationTool(
     )
     return terminal.note(DRY_RUN_NOTE)
   }
-  // A deployment has no terminal, and running this command is its consent.
+  // Ask only at a terminal. A deployment script cannot answer, so running this command counts as its consent.
   if (!options.yes && context.stdin.isTTY === true && terminal.interactive)
     await confirm(context, false, warning, keyspace)
   else terminal.note(warning)
@@ -95,6 +102,7 @@ export async function runMigrationTool(
     const environment = environmentOf({ host, port, password, user: defaults.role, database: keyspace })
     exitCode = await runTool(context, program.sinks, command, environment)
   }
+  // Waits for the tool's last transaction, and releases the advisory lock. `version.end` could not finish while that is held.
   await login.release()
   let made: Version | undefined
   let trouble: string | undefined
@@ -103,10 +111,13 @@ export async function runMigrationTool(
   } catch (error) {
     trouble = messageOf(error)
   }
+  // `pauses` has an entry for each transaction that has paused writes. `decisions` has the kind that each new table got, and
+  // why.
   const { pauses, decisions } = login
   const warnings = pauses.length === 0 ? [] : await constraintWarnings(addresses)
   const pausedMs = pauses.reduce((sum, each) => sum + each.pauseMs, 0)
   const longestPauseMs = pauses.reduce((most, each) => Math.max(most, each.pauseMs), 0)
+  // The databases that have missed a commit. Their agents repeat the transaction there.
   const late = [...new Set(pauses.flatMap((each) => each.late))]
   // Report it here if a transaction has exceeded the pause limit, because many drivers hide the error of a closed connection.
   const expiry = pauses.findLast((each) => each.expiry !== undefined)?.expiry
@@ -121,6 +132,8 @@ export async function runMigrationTool(
       longestPauseMs,
       pauses: pauses.map(({ outcome, pauseMs: ms }) => ({ outcome, ms })),
       late,
+      // `backfill` exists only with `--rows`. `kept` counts its committed statements, which a rollback by the tool does not
+      // undo.
       rowStatements: login.backfill?.kept ?? 0,
       pauseLimitError: expiry ?? null,
       tables: decisions,
@@ -150,6 +163,7 @@ export async function runMigrationTool(
       ].map(printable),
   )
   context.signal.throwIfAborted()
+  // Pass the tool's exit code on, unless the tool has succeeded and no version could be recorded.
   context.exitWith(exitCode === 0 && trouble !== undefined ? EXIT_CODES.findings : exitCode)
 }
 
@@ -163,7 +177,10 @@ async function constraintWarnings([address]: readonly DatabaseAddress[]): Promis
 
 const decisionLine = ({ kind, why, ...table }: Decision): string => `${formatTable(table)} is a ${kind} table: ${why}`
 
-/** The kinds (tenant, global, local or shared) that the user has chosen for tables, by options or in a tables file. */
+/**
+ * The kinds that the user has chosen for tables, by options or in the YAML file of `--tables`. A table belongs to tenants
+ * (`tables`), or is global (one region writes it for all), local (each region has its own) or shared (filled alike everywhere).
+ */
 async function chosenKindsOf(keyspace: KeyspaceName, options: RunOptions): Promise<ChosenKinds> {
   const file = await loadTables(options.tables)
   if (file !== undefined && file.keyspace !== keyspace)

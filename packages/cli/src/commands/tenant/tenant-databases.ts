@@ -20,7 +20,9 @@ import type { TenantPath } from './tenant-path.ts'
 
 export interface TenantDataOptions {
   readonly config?: string
+  /** The URLs of the databases. Without them, they come from a `meridian.yaml` on this machine, or from the one in `config`. */
   readonly database?: readonly string[]
+  /** How long to wait until a database takes the tenant's writes, ms. */
   readonly wait: number
   readonly statementTimeout?: number
   readonly yes?: boolean
@@ -32,10 +34,15 @@ export interface PlanOptions extends TenantDataOptions {
 
 type Client = Awaited<ReturnType<typeof connect>>
 
+/**
+ * The cluster's answer, with what a command needs to act on it. The answer has the `owner` region, the keyspace's `pool` (the
+ * name of its set of databases), the `agents` of those databases, and the only regions that may store the tenant (`residency`).
+ */
 interface LocatedTenant extends LocateTenantResponse {
   readonly keyspace: KeyspaceName
   /** Such as `shop/42`. */
   readonly name: string
+  /** For further calls to the cluster's servers. */
   readonly calls: MeridianClient['calls']
   /** Connects to a database of the keyspace, until the command ends. */
   readonly open: (address: DatabaseAddress) => Promise<Client>
@@ -50,6 +57,8 @@ export async function withTenant(
 ): Promise<void> {
   const { signal } = context
   const [{ keyspace }, tenant] = [path, tenantIn(path)]
+  // Any region can answer, so this works during an outage too. `need: 'nothing'` skips loading the cluster's routing
+  // information.
   await using connection = await connectAnywhere(context, { need: 'nothing' })
   const { calls } = connection.client
   const located = await persistently(context, () =>
@@ -61,8 +70,10 @@ export async function withTenant(
     const limits = {
       connectTimeoutMs: context.options.timeoutMs,
       statementTimeoutMs: statementTimeout,
+      // Sets `client_connection_check_interval`, so that the server stops a running statement soon after Ctrl-C.
       clientCheckMs: 1_000,
     }
+    // With `showsDefaults`, `pg_settings.reset_val` shows the server's defaults, and not the values that this connection sets.
     const db = await connect(address, { ...limits, applicationName: 'meridian tenant', showsDefaults: true })
     clients.push(db)
     signal.throwIfAborted()
@@ -99,11 +110,14 @@ export async function openDatabases(
   options: TenantDataOptions,
 ): Promise<TenantDatabases> {
   const databases = new Map<string, Client>()
+  // Every agent counts as unreached until its database has answered.
   const unreached = new Map(located.agents.map((agent) => [agent, 'none of the given URLs reaches its database']))
   const known = { pool: located.pool, region: regionId(located.owner) }
   for (const { agent, address } of await findKeyspaceDatabases(context, located.keyspace, options, known)) {
     try {
       const db = await located.open(address)
+      // This throws unless Meridian's installation there is complete and current. `meridian.agent` has one row, which names the
+      // database's agent.
       await readInstallation(db)
       const name = (await value<string>(db, 'select node from meridian.agent')) ?? agent ?? formatAddress(address)
       if (databases.has(name))

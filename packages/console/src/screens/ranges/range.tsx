@@ -22,10 +22,13 @@ import { lagText } from './lag.ts'
 import { CopyTrouble, RangeState } from './range-state.tsx'
 import { TransferDialog } from './transfer.tsx'
 
+/** @param keyspace the set of all tenants of one application, such as `shop`, of which the range is a part */
 export function RangeScreen({ keyspace }: { readonly keyspace: string }): JSX.Element {
   const key = route.value.query.get('key') ?? ''
   const query = { keyspace, key, pageToken: pageToken() }
+  // Reloads every 2 s. `pageToken` selects the page of the list of shards.
   const found = useQuery((signal) => answer(api.GET('/v1/views/range', { params: { query }, signal })), [query], 2000)
+  // `range.integerKeys` means that its keys are integers, stored with leading zeros, which the page does not show.
   const range = found.data?.summary?.range
   return (
     <Page
@@ -67,6 +70,9 @@ interface DetailsProps {
   readonly isSearch: boolean
 }
 
+/**
+ * `copies` has an entry for the owner and each standby, with a `trouble` if its replication has stopped or its node is silent.
+ */
 function Details({
   described: { summary, shards, nextPageToken, copies, transfers },
   isSearch,
@@ -97,12 +103,16 @@ function Details({
         <Card title="Policy">
           <Facts
             of={{
+              // The regions that may store the range's tenants.
               Residency: range.residency === undefined ? 'any region' : `only ${range.residency.allowed.join(', ')}`,
               Failover: range.failover === 'manual' ? 'by hand' : 'automatic',
+              // A standby that lags more than this does not take over automatically.
               'Largest lag for a takeover': range.maxLagMs !== undefined && duration(range.maxLagMs),
               'Replicas in each region': range.replicas || 'default',
+              // The regions that take the place of a lost standby.
               'Replacement regions': range.spares.join(', '),
               'Leader zones': range.leaderZones.join(', '),
+              // The name of the set of PostgreSQL databases that store the range.
               'Node pool': range.pool,
             }}
           />
@@ -135,6 +145,9 @@ function Details({
   )
 }
 
+/**
+ * A copy is `current` if its region knows the range's present generation. Otherwise the lag that it reports cannot be trusted.
+ */
 function lagOf(copy: Schemas['RangeCopy']): string {
   if (copy.role === 'owner') return '–'
   return copy.current ? lagText(copy) : 'not known'
@@ -144,6 +157,7 @@ const COPIES: readonly Column<Schemas['RangeCopy']>[] = [
   { title: 'Region', cell: ({ region }) => <RegionName id={region} /> },
   {
     title: 'Role',
+    // `ageMs` is the age of the server's information about that region, which is normally confirmed every few seconds.
     cell: ({ role, ageMs = 0 }) => (
       <>
         {role} {ageMs > MAP_OLD_MS && <Badge tone="warn">as of {roughly(ageMs)} ago</Badge>}
