@@ -8,7 +8,9 @@
 //
 // A freeze stops a shard before a move. It recalls the read leases by NOTIFY, and waits until each proxy confirms, has reported
 // the shard as drained (unused), or lets its lease expire. An opening is the number that a shard gets when it is opened in a
-// database. A token orders a shard's owners; its generation rises when the range gets another owner or other bounds.
+// database. A token orders a shard's owners; its generation rises when the range gets another owner or other bounds. The map is
+// the control plane's assignment of ranges to databases, and may be stale. A pause stops all writes of a database, as for a
+// migration.
 
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { mirrorFence, overlapping, PAUSE_CHANNEL, PROXY_SESSIONS, READ_LEASE } from '@meridian/postgres'
@@ -35,7 +37,7 @@ const SILENT_MS = 5_000
 const AGAIN_MS = 200
 /** Two failures to reach a database count as one outage if no more than this time lies between them, ms. */
 const OUTAGE_MEMORY_MS = 60_000
-/** With this many unanswered queries, no further poll is sent on demand. */
+/** With this many unanswered queries, a waiting statement causes no further poll. */
 const POLLS_MAX = 256
 /**
  * The most shards that are reported as drained. Each report is a lock in the database. A freeze of more shards costs a round
@@ -134,14 +136,14 @@ export function ownLogin(login: ServerLogin, name: string): ServerLogin {
 }
 
 export interface FenceEvents {
-  /** Called when the fence reports the application's own name for the setting `meridian.key`. */
+  /** Called when the fence reports the application's own name for `meridian.key`, the setting that names a tenant. */
   onSetting(name: string | undefined): void
   onChange(): void
   /** Called when the transaction of this backend holds up a freeze. */
   onAbort(processId: number): void
   /** Called when the database asks to let waiting transactions begin, because a running one may depend on them. */
   onAdmit(): void
-  /** If given, each renewal also measures the round trip. */
+  /** If given, each renewal also measures the round trip. `isSynchronous`: the database has a synchronous standby region. */
   readonly onPing?: ((ms: number, isSynchronous: boolean) => void) | undefined
 }
 
@@ -241,12 +243,12 @@ export class FenceWatch {
     return this.#fence === undefined && this.failure === undefined
   }
 
-  /** The operator's `force-open` order that is in force in the database, if any. */
+  /** Set while an operator's emergency order, `force-open`, keeps shards open without the control plane. */
   get forced(): FenceMirror['forced'] {
     return this.#fence?.forced
   }
 
-  /** Whether an operator has forced the key's shard open. The map may then be ahead of a fence that no agent changes. */
+  /** Whether an operator has forced the key's shard open. The map may then show changes that never reach the fence. */
   isForced(key: Key): boolean {
     const shard = this.forced ? this.#shardOf(key) : undefined
     return shard?.state === 'open' && this.forced?.openings.includes(shard.opening) === true
@@ -256,6 +258,8 @@ export class FenceWatch {
   hasWriteLeasesAt(atMs: number): boolean {
     if (this.#fence === undefined) return false
     const { shards, leases, nowMs } = this.#fence
+    // `leases` has the end of each write lease by the database's clock, which showed `nowMs` at the poll. `neededMs` is `atMs` on
+    // that clock. `SAFE_SHARE`, slightly below 1, allows for clocks that run at different rates.
     const neededMs = nowMs + Math.max(0, atMs - this.#sentAtMs) / SAFE_SHARE
     return shards.every(({ state, lease }) => state === 'closed' || (leases[lease] ?? 0) > neededMs)
   }
@@ -267,7 +271,7 @@ export class FenceWatch {
     return getOrInsert(this.#leases, shard.opening, () => this.#renewed(undefined, shard, fence, this.#sentAtMs))
   }
 
-  /** Whether waiting transactions may begin for a moment (see `held-admission.ts`), and the key's shard takes writes. */
+  /** Whether the database has just asked to let waiting transactions begin, and the key's shard takes writes. */
   admits(key: Key): boolean {
     const shard = this.admission.state === 'open' ? this.#shardOf(key) : undefined
     return shard?.state === 'open' && (this.#fence?.leases[shard.lease] ?? 0) > 0
@@ -299,6 +303,7 @@ export class FenceWatch {
 
   /** Gives the lease up until the next {@link poll} for it, and tells a freeze that it need not wait for this proxy. */
   release(lease: ReadLease): void {
+    // A lease that was given up before is handled again, because there may have been no room for its report then.
     if (lease.state !== 'held' && this.#releasedAtMs.get(lease.opening) !== Infinity) return
     end(lease, 'none')
     this.copy.doubt()
@@ -327,6 +332,8 @@ export class FenceWatch {
         `listen ${PAUSE_CHANNEL}; listen ${READ_LEASE.channel}; select keyspace, key_type from meridian.installation`,
         (row) => this.#check(row),
       )
+      // Both take a shared advisory lock. The first shows that this proxy is alive, so that its sessions are not ended as
+      // orphans. The second makes freezes wait for this proxy, and must come after the LISTEN has committed.
       this.#ask(`${PROXY_SESSIONS.presenceSql(proxyId)}; ${READ_LEASE.joinSql}`)
       this.#poll('renewal')
       this.copy.renew()
@@ -397,20 +404,24 @@ export class FenceWatch {
    * - `admit`: let the held transactions begin.
    */
   #notified(fields: Fields): void {
+    // Skip the process id of the sender.
     fields.int32()
     if (fields.string() === PAUSE_CHANNEL) {
       this.#pausedAtMs = systemClock.nowMs()
+      // Connections whose transactions delayed an earlier pause get a fresh start: they may be let through again.
       this.admission.forgetAwaited()
       return this.#leases.forEach(doubt)
     }
     const [order, number] = fields.string().split(' ')
-    // Stop assuming that this database owns all tenants. A proxy that has reported a shard as drained gets no `release` for
-    // it, and its last poll may have come before the freeze.
+    // `copy.doubt` stops assuming that this database owns all tenants, until the next poll. `changed` may be the only sign of a
+    // freeze, because a proxy gets no `release` for a shard that it has reported as drained.
     if (order === 'changed') this.copy.doubt()
     if (order === 'abort') this.#events.onAbort(Number(number))
     else if (order === 'admit') this.#events.onAdmit()
     else if (order === 'release') this.#recall(Number(number))
     else if (order === 'changed') this.#poll('change')
+    // Poll before confirming if a recalled shard is not known yet, or if an `admit` still waits for its own poll (`preparing`).
+    // The confirmation also tells the database that the admitted transactions have been sent.
     else if (order === 'confirm' && (this.#hasUnknownRecall || this.admission.state === 'preparing'))
       this.#poll('recall', () => this.#confirm(Number(number)))
     else if (order === 'confirm') this.#confirm(Number(number))
@@ -437,6 +448,7 @@ export class FenceWatch {
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
     let hasChanged = fence.shards !== this.#fence?.shards || fence.forced?.untilMs !== this.forced?.untilMs
     if (fence.setting !== this.#fence?.setting) this.#events.onSetting(fence.setting ?? undefined)
+    // A migration may change the schema during a pause, so the cached fingerprint of the schema must be read again.
     if (fence.isPaused || this.#fence?.isPaused === true) this.copy.forgetFingerprint()
     this.#fence = fence
     this.#sentAtMs = sentAtMs

@@ -2,7 +2,9 @@
 // packet, TLS and password) and `#open` (login to a database), and then belongs to a `Session` (`session/session.ts`).
 //
 // A tenant's owner is the one database that may write it, and a key is an encoded tenant. Siblings are other proxy processes on
-// the same port. They share one limit of connections, in which each session or pending login takes a place.
+// the same port. They share one limit of connections, in which each session or pending login takes a place. A watch is the
+// proxy's own connection to a database, on which it polls which tenants that owns. Each poll renews its read leases, its
+// short-lived rights to read those tenants there.
 
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
@@ -60,13 +62,16 @@ export interface ProxyLimits {
 export const DEFAULT_LIMITS: ProxyLimits = { connections: 2000, holdMs: 15_000, loginMs: 15_000, drainMs: 10_000 }
 
 export interface ProxyObserver {
+  /** A transaction has waited in the proxy for this long, as during a move. */
   onHeld(ms: number): void
+  /** A session has changed to another database. */
   onMove(): void
   /** The proxy has refused a login or ended a session. */
   onError(sqlstate: string): void
 }
 
 export interface ProxyOptions {
+  /** The control plane's map of which database owns each range of tenants. */
   readonly routes: Routes
   readonly keyspace: ServedKeyspace
   /** The functions are called for each connection, so that what they return can be renewed. */
@@ -85,7 +90,7 @@ export interface ProxyOptions {
   readonly observer?: ProxyObserver
   /** Receives the times that clients have waited. Without a meter, the proxy measures nothing. */
   readonly meter?: ProxyMeter | undefined
-  /** Counts the statements of sessions without a tenant that depend on where tenants are. */
+  /** Collects statistics of statements, from which the dry run of a move tells which of them the move would affect. */
   readonly statements?: SeenStatements | undefined
   readonly log: Logger
 }
@@ -99,6 +104,7 @@ export class PostgresProxy implements AsyncDisposable {
   readonly server: Server = createServer((socket) => void this.#accept(socket))
   readonly #options: ProxyOptions
   readonly #limits: ProxyLimits
+  /** What all sessions share: the routes, the watches, and the cached schema. */
   readonly #destinations: Destinations
   readonly #cancels: Cancels
   readonly #proxyLogin: ProxyLogin | undefined
@@ -143,7 +149,10 @@ export class PostgresProxy implements AsyncDisposable {
     return this.#sessions.size + this.#opening
   }
 
-  /** Carries out a cancel request that another process on the same port has received. Returns whether a session has the key. */
+  /**
+   * Carries out a cancel request that another process on the same port has received. Returns whether a session has `key`, which
+   * is here the request's process id and secret.
+   */
   /** @internal */
   cancelOwn(key: Buffer, signal: AbortSignal): Promise<boolean> {
     return this.#cancels.cancelOwn(key, signal)
@@ -175,6 +184,7 @@ export class PostgresProxy implements AsyncDisposable {
       log = log.child({ user: greeted.startup.user })
       await this.#open(client, greeted.startup, greeted.keysFor, log)
     } catch (failure) {
+      // If a database has refused the credentials, `atLogin` is the error in the form for a client that is still logging in.
       const error = failure instanceof LoginRefused ? failure.atLogin : failure
       client.end(error instanceof SqlError ? fatal(error) : undefined)
       // Load balancers connect and leave all the time.
@@ -200,7 +210,10 @@ export class PostgresProxy implements AsyncDisposable {
     })
   }
 
-  /** Reads the startup packet and authenticates the client. Returns undefined if the connection was a cancel request. */
+  /**
+   * Reads the startup packet and authenticates the client. Returns undefined if the connection was a cancel request. `keysFor`
+   * gives the SCRAM keys with which the proxy logs in to databases as this user.
+   */
   #greet(client: Peer): Promise<{ startup: Startup; keysFor: KeysFor } | undefined> {
     const { users, clientTls } = this.#options
     const { loginMs } = this.#limits
@@ -222,6 +235,7 @@ export class PostgresProxy implements AsyncDisposable {
         this.#unauthenticated.delete(plain)
         return { startup: opening, keysFor }
       } catch (error) {
+        // Only the time limit needs a new error. When the proxy stops, the signal's reason is an SqlError already.
         if (error !== signal.reason || error instanceof SqlError) throw error
         throw new SqlError(SQLSTATE.canceled, `the login took longer than ${formatMs(loginMs)}`)
       }
@@ -249,11 +263,13 @@ export class PostgresProxy implements AsyncDisposable {
     this.#refuseIfFull(takenPlaces)
     const key = tenant === undefined ? undefined : destinations.keyOf(tenant)
     // `watched` makes the database send a notice when a transaction writes a global table, which every region copies. `relayed`
-    // tells it that a proxy passes its requests on, as needed to commit a transaction that writes both a tenant and global rows.
+    // tells the database that it is behind a proxy, whose help it needs to commit a transaction that writes both a tenant and
+    // global rows.
     const parameters = new Map(startup.parameters)
       .set('database', asBytes(database))
       .set(GLOBAL_WRITES.watched, 'on')
       .set(MIXED.relayed, 'on')
+    // `keyNames` are the settings that name the tenant: `meridian.key`, and the application's own name for it.
     if (tenant !== undefined) for (const setting of destinations.keyNames.all) parameters.set(setting, asBytes(tenant))
     const login = { parameters, keysFor, wayTo, proxyLogin: this.#proxyLogin }
     // A pool may time out and connect again. Its abandoned login must then free its place, and must not reach the database.
@@ -267,6 +283,8 @@ export class PostgresProxy implements AsyncDisposable {
       if (placesAtSiblings !== undefined) this.#refuseIfFull(takenPlaces + (await placesAtSiblings()))
       wanted.signal.throwIfAborted()
       const startMs = systemClock.nowMs()
+      // An `Upstream` is the session's connection to its present database. `forcedWarning` gives a warning for the client if an
+      // operator has forced that database to accept writes in an emergency.
       const opened = await Upstream.open({ destinations, login, key, holdMs }, wanted.signal)
       const ms = systemClock.nowMs() - startMs
       return [opened, ms, await forcedWarning(destinations, opened.server.address, login, wanted.signal)] as const
@@ -277,6 +295,7 @@ export class PostgresProxy implements AsyncDisposable {
     })
     const { address, peer } = upstream.server
     const roundTrips = LOGIN_ROUND_TRIPS[peer.socket instanceof TLSSocket ? 'tls' : 'plain']
+    // The meter records what the login has cost, but only for a session with a tenant.
     const counted = key === undefined ? undefined : { tenant: key, roundTrips, ms }
     const session: Session = new Session(client, destinations, upstream, {
       meter: meter && new SessionMeter(meter, destinations.link(address), counted),
@@ -323,6 +342,7 @@ export class PostgresProxy implements AsyncDisposable {
     this.#willPrepare = true
     setTimeout(() => {
       this.#willPrepare = false
+      // Give up the unused read leases on moving tenants, so that the move need not wait for this proxy.
       this.#destinations.releaseUnused()
       const begun = this.#sessions
         .values()

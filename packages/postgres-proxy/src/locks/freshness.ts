@@ -25,12 +25,14 @@ interface Grant {
   readonly atMs: number
   /** The home's LSN at the time of the grant. */
   readonly lsn: number
+  /** The session's isolation level then. `keepsSnapshot` means REPEATABLE READ or SERIALIZABLE. */
   readonly settings: LockSettings
 }
 
 /**
  * Remembers when a session last got a lock. `judge` delays a statement that may read global rows, or begins a transaction that
- * keeps one snapshot. For other reads of tenant rows, `routing/facts/describe.ts` compares the copy with `floorMs`.
+ * keeps one snapshot. Other reads of tenant rows need no delay here, because routing keeps them from any copy that is older than
+ * `floorMs`.
  */
 export class Freshness {
   #grant: Grant | undefined
@@ -68,13 +70,15 @@ export class Freshness {
     const { copy } = destinations.watch(server.address, upstream.options.login)
     const { view } = copy
     const home = destinations.find(destinations.homeKey)
-    // `source` is the name of the home's agent. It is undefined if the session is at the home, or the home is unknown.
+    // `source` is the home's node name, under which its replication is tracked. It is undefined if the session is at the home, or
+    // the home is unknown.
     const source = typeof home === 'string' || home.clientAddress === server.address ? undefined : home.leader
     // `view` is the last poll of the session's database, and `receipts` has the LSN up to which that has applied each source's
-    // commits. A source without an entry has no steady stream to this database, so there is no LSN to wait for.
+    // commits. A source without an entry has no permanent subscription in this database, so there is no LSN to wait for.
     const lacksGlobalRows =
       source !== undefined && (view === undefined || (view.receipts[source] ?? Infinity) < grant.lsn)
-    // The copy of other owners' tenants is fit to be read (`hasCopyLease`), but is not known to be newer than the grant.
+    // The copy of other owners' tenants is complete and recent enough to be read (`hasCopyLease`). But the time up to which it is
+    // known to have all commits (`leasedAtMs`) is before the grant.
     const lacksTenantRows = view !== undefined && view.leasedAtMs < grant.atMs && hasCopyLease(view)
     if (!lacksGlobalRows && !lacksTenantRows) return RUN
     const { sql = '', shape } = statement
@@ -84,6 +88,7 @@ export class Freshness {
       !shape.isAtomic &&
       ((shape.begins && grant.settings.keepsSnapshotByDefault) || /repeatable|serializable/i.test(sql))
     if (!precedesSnapshot && !(lacksGlobalRows && mayReadGlobalRows(session, statement))) return RUN
+    // The statement is judged again after each poll of the copy, and fails once it has waited for the proxy's limit, `holdMs`.
     const sinceMs = (this.#waitingSinceMs ??= systemClock.nowMs())
     if (systemClock.nowMs() - sinceMs > upstream.options.holdMs) return { kind: 'refuse', error: IS_BEHIND }
     return { kind: 'wait', until: (signal) => copy.next('reader', sinceMs, COPY_EVERY_MS, signal) }

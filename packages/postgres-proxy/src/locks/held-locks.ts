@@ -28,6 +28,10 @@ const DEADLOCK_AFTER_MS = 1000
  * statements can still commit.
  */
 export class HeldLocks {
+  /**
+   * Remembers when the session last got a lock. The session's later reads wait until its database has replicated what the lock's
+   * previous holder committed.
+   */
   readonly freshness = new Freshness()
   journal = new Journal()
   /** The proxy has canceled the session's running statement to end a deadlock. */
@@ -52,6 +56,8 @@ export class HeldLocks {
 
   /**
    * Makes a statement wait until earlier releases are complete, and while it is uncertain that the session still has its locks.
+   * `isAtHome` is the proof: the lock connection has answered lately, and its database is still the home. A ROLLBACK needs no
+   * proof, because it commits nothing.
    */
   judge(): Admission {
     const [session, connection] = [this.#session, this.#connection]
@@ -64,15 +70,19 @@ export class HeldLocks {
   /** Runs a lock statement at the home, and adds its outcome to the journal. */
   async run(request: LockRequest, signal: AbortSignal): Promise<void> {
     const session = this.#session
+    // The session's own connection is idle during the wait, and must not be ended by an idle timeout.
     session.server.keepAwake()
     const connection = await this.#connect(signal)
     const running = connection.run(request, session.exchange.isIdle)
+    // `superviseWait` cancels the statement at a cancel request, at `statement_timeout`, or in a deadlock, and returns that
+    // reason as an error. The outcome is undefined if the connection has ended.
     const reason = await superviseWait(session, connection, request.settings, signal)
     const { outcome = reason ?? NO_HOME, savepoint } = await running
     const home = session.destinations.find(session.destinations.homeKey)
     // The home has moved meanwhile. No outcome is added to the journal, so the caller runs the statement again at the new home.
     if (outcome === NO_HOME && typeof home !== 'string' && home.clientAddress !== connection.address) return
     const isCanceled = outcome instanceof SqlError && outcome.code === SQLSTATE.canceled
+    // The home reports each cancellation alike, so the proxy's own reason replaces that error.
     this.journal.add({ request: request.messages, outcome: isCanceled ? (reason ?? outcome) : outcome, savepoint })
     if (outcome instanceof SqlError) return
     // The statement has succeeded, so a cancel request comes too late.
@@ -83,9 +93,10 @@ export class HeldLocks {
 
   /** Repeats on the lock connection what a statement of the session's own connection, such as ROLLBACK TO, does to locks. */
   follow(release: Release): void {
-    // `releases.ts` reports `SELECT pg_advisory_unlock_all()` under its command tag, `SELECT 1`.
+    // `SELECT 1` is the command tag of `SELECT pg_advisory_unlock_all()`.
     if (release.tag === 'DISCARD ALL' || release.tag === 'SELECT 1')
       return this.#connection?.release('select pg_catalog.pg_advisory_unlock_all()')
+    // The lock connection sets a savepoint before each lock statement. The journal finds the one that matches the client's.
     const savepoint = this.journal.follow(release)
     if (savepoint !== undefined) this.#connection?.release(`rollback to ${savepoint}`)
   }
@@ -137,6 +148,9 @@ export class HeldLocks {
     else socket.once('close', () => connection.close())
   }
 
+  /**
+   * Cancels the running statement of the session's own connection, if any, and then lets the session read its responses again.
+   */
   #cancelStatement(): void {
     const { server, exchange, upstream, events } = this.#session
     if (exchange.isAnswered) return
@@ -157,8 +171,10 @@ export class HeldLocks {
       session.events.onEnd(new SqlError(SQLSTATE.ended, `${why}, and the session has advisory locks`, 'Connect again.'))
     for (const endMs = systemClock.nowMs() + options.holdMs; systemClock.nowMs() < endMs;) {
       if (this.#connection?.isClosed !== false) {
+        // The journal's savepoints do not exist on a new connection.
         this.journal.forgetConnection()
         this.#connection = await LockConnection.open(options, signal, onLoss).catch((error: unknown) => {
+          // `notNow` (57P03) means that the home has stayed unavailable.
           if (!(error instanceof SqlError) || error.code !== SQLSTATE.notNow) throw error
           throw new SqlError(NO_HOME.code, `${NO_HOME.message} (${error.message})`, NO_HOME.hint)
         })

@@ -23,7 +23,7 @@ const MESSAGE_BYTES_MAX = 1024 * 1024
 /**
  * The locks are a lease: they end unless the proxy keeps pinging the home, so that a lost proxy blocks nobody.
  * - `timeoutMs`: the home ends the connection after this time without a message. That is before another region takes over from
- *   a lost one, and about when the databases' agents end the lost proxy's other sessions.
+ *   a lost one, and about when Meridian's agents end the lost proxy's other sessions.
  * - `trustMs`: the proxy relies on the locks for this time after it has sent a message that was answered. The rest of the
  *   timeout lets a statement that was already sent end or be canceled.
  * - `answerMs`: the proxy gives the locks up when a ping stays unanswered for this time.
@@ -62,6 +62,7 @@ export class LockConnection {
   readonly #onLoss: (why: string) => void
   readonly #subscription: Disposable
   readonly #closed = new AbortController()
+  /** Some of the held locks may be session-level ones, which outlast a commit. */
   #mayHoldSessionLock = false
   #isRunningRequest = false
   #savepoints = 0
@@ -80,6 +81,7 @@ export class LockConnection {
     this.#step = stepsOf(options, NEVER)
     this.#onLoss = onLoss
     server.peer.listener = { onInput() {}, onDrain() {}, onClose: () => this.lose() }
+    // When the routes change, check that the home has not moved. `find` returns a string while no home is known.
     this.#subscription = destinations.onChange(() => {
       const home = destinations.find(destinations.homeKey)
       if (typeof home !== 'string' && home.clientAddress !== server.address)
@@ -91,7 +93,8 @@ export class LockConnection {
    * Logs in at the home, and waits for that if it is unavailable.
    *
    * @param onLoss called if the connection ends while it holds a lock
-   * @throws SqlError if the login is refused, or the home stays unavailable for `holdMs`; the reason of `signal`
+   * @throws SqlError if the login is refused, or the home stays unavailable for the proxy's limit, `holdMs`; the reason of
+   * `signal`
    */
   static async open(
     options: PermitOptions,
@@ -150,7 +153,7 @@ export class LockConnection {
     this.isInTransaction ||= begins
     const savepoint = this.isInTransaction ? `before_${++this.#savepoints}` : undefined
     // The preparation switches the timeouts off, and then applies the client's settings, which include its `lock_timeout`. The
-    // proxy enforces `statement_timeout` itself (`lock-wait.ts`).
+    // proxy enforces `statement_timeout` itself, by a cancel request.
     const before = [
       statement(SET, ...timeoutsOf(this.#server).map((name) => [name, '0']), ...settings.copied),
       ...(begins ? [statement('begin', [])] : []),
@@ -167,6 +170,8 @@ export class LockConnection {
       this.#isRunningRequest = false
       const state = await this.#readSoon()
       const error = responses.find(([type]) => type === SERVER.error)
+      // Inside a transaction, an error makes `STATE` fail too. So roll back to the savepoint, which keeps the earlier locks, and
+      // ask again.
       if (error === undefined) this.#noteState(lastRow(state))
       else this.#noteState(await this.#query(savepoint === undefined ? STATE : `rollback to ${savepoint}; ${STATE}`))
       return error === undefined ? Buffer.concat(responses) : errorOf(error)
@@ -264,6 +269,7 @@ export class LockConnection {
     return lastRow(await this.#readSoon())
   }
 
+  /** Like `#read`, but under a time limit, for a batch that does not wait for a lock. */
   #readSoon(): Promise<Buffer[]> {
     return this.#step((signal) => unlessAborted(this.#read(), signal))
   }

@@ -12,15 +12,18 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 const COPIED = ['client_encoding', 'standard_conforming_strings', 'search_path', 'role', 'lock_timeout']
 const COLUMNS = ['default_transaction_isolation', 'statement_timeout', 'deadlock_timeout', ...COPIED]
 /**
- * Tests whether the client has advisory locks on its own connection. It leaves out those of Meridian's triggers, which are
- * shared two-key locks whose first keys differ from `PROXY_LOCKS` only in their lowest 21 bits.
+ * Tests whether the client has advisory locks on its own connection. It leaves out those that Meridian's triggers take on each
+ * write. These are shared two-key locks (`objsubid = 2`) whose first keys (`classid`) lie in one block of 2^21 numbers.
+ * `PROXY_LOCKS` is a key of that block.
  */
 const HAS_OWN_LOCKS = `exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()
   and not (objsubid = 2 and mode = 'ShareLock' and classid::pg_catalog.int8 >> 21 = ${PROXY_LOCKS >> 21}))`
 const CURRENT = COLUMNS.map((name) => `pg_catalog.current_setting('${name}')`).join(', ')
 
 export interface LockSettings {
-  /** `meridian.regional` includes `locks`, so the session shares its locks only with the sessions in its own database. */
+  /**
+   * The setting `meridian.regional` includes `locks`, so the session shares its locks only with the sessions in its own database.
+   */
   readonly isRegional: boolean
   /** The session's own connection holds an advisory lock. */
   readonly hasOwnLocks: boolean

@@ -1,5 +1,5 @@
 // Recognizes a lock statement, such as `SELECT pg_advisory_lock($1)`. The proxy can run it on another connection than the
-// client's, in the one database where all regions share their advisory locks: see `session-locks.ts`.
+// client's, in the one database where all regions share their advisory locks.
 
 import { lockStatementIn } from '@meridian/postgres/statements'
 import type { LockStatement } from '@meridian/postgres/statements'

@@ -20,6 +20,7 @@ export interface Release {
 const TEXT_BYTES_MAX = 64 * 1024
 const MAY_RELEASE = /\b(?:savepoint|release|rollback|abort|discard)\b/i
 const UNLOCK_ALL = /^select (?:pg_catalog\.)?pg_advisory_unlock_all \( \)$/
+/** Matches the commands that cannot have the tag `SELECT 1`. */
 const WITHOUT_RESULT = /^(?:set|reset|close|unlisten|deallocate|discard|rollback|abort|commit|end|begin)\b/
 
 /**
@@ -30,6 +31,7 @@ const WITHOUT_RESULT = /^(?:set|reset|close|unlisten|deallocate|discard|rollback
  */
 export function releasesIn({ sql = '', shape }: Statement, backslashes: boolean): Release[] | 'unread' | 'unlocks' {
   const mayUnlock = /advisory_unlock/i.test(sql)
+  // An atomic text is a single query or data change, and so has no savepoint command or rollback.
   if (!mayUnlock && (shape.isAtomic || !MAY_RELEASE.test(sql))) return []
   if (sql.length > TEXT_BYTES_MAX) return mayUnlock ? 'unlocks' : 'unread'
   // Split the text into statements, each a list of its names and punctuation. Any other token, such as a literal, becomes `?`.

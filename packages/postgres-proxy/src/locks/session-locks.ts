@@ -18,8 +18,8 @@
 // In a replay, the proxy rolls a transaction back, and runs it again in the database that owns its tenant. The transaction has
 // to keep its locks meanwhile, which is why even a session at the home uses a lock connection.
 //
-// A journal (`journal.ts`) keeps the outcomes of the transaction's lock statements, so that a replay does not take the locks
-// twice. `journal.next` is the outcome of the current lock statement, and is undefined until that has run.
+// A journal keeps the outcomes of the transaction's lock statements, so that a replay does not take the locks twice.
+// `journal.next` is the outcome of the current lock statement, and is undefined until that has run.
 
 import { refusal } from '@meridian/postgres/routing'
 import type { LockStatement } from '@meridian/postgres/statements'
@@ -113,7 +113,11 @@ export class SessionLocks {
     return this.#statement
   }
 
-  /** Whether the session's own connection must run the current lock statement. Undefined until its settings are known. */
+  /**
+   * Whether the session's own connection must run the current lock statement: the session has opted out of shared locks
+   * (`isRegional`), or has locks there already, and the home has not run the statement yet. Undefined until the settings are
+   * known.
+   */
   get keepsOwnLocks(): boolean | undefined {
     const settings = this.#current?.settings
     return settings && (settings.isRegional || settings.hasOwnLocks) && this.held.journal.next === undefined
@@ -154,19 +158,25 @@ export class SessionLocks {
     if (lock === undefined && !held.isInUse && this.#portals.size === 0) return RUN
     const current = (this.#current ??= {})
     if (session.client.reader.type === CLIENT.bind) current.portal = this.#portal()
+    // `held.judge` waits for earlier releases, and for proof that the locks are still held. A statement that the lock connection
+    // has already got is past that check.
     const ofHeld = current.ran === undefined ? held.judge() : RUN
     if (ofHeld.kind !== 'run' || lock !== undefined) return ofHeld
     const releases = releasesIn(statement, session.server.parameters.get('standard_conforming_strings') === 'off')
+    // `unlocks`: the text calls an unlock function among other work. That would run on the session's own connection, which does
+    // not have the locks.
     if (releases === 'unlocks' && held.isHolding)
       return { kind: 'refuse', error: refusalError(refusal('locks-are-split')) }
     // The text could not be read in full, so it may hide savepoints. The transaction then keeps its locks until it ends.
     if (typeof releases === 'string') held.journal.forgetSavepoints()
     else if (releases.length > 0) {
+      // Releases are matched by command tag, so no response to an earlier statement may be outstanding.
       if (!session.exchange.isAnswered) return AGAIN
       current.action = { releases }
     }
     // The session is placed if it is in the right database: its transaction has a permit (the right to run there), or could get
-    // one now. Otherwise the session moves first, and this method is called again.
+    // one now. Otherwise the session moves first, and this method is called again. `freshness.judge` makes the statement wait
+    // until that database has replicated the commits of the lock's previous holder.
     const isPlaced = session.transaction.permit !== undefined || session.upstream.isSettled
     return held.isHolding && isPlaced ? held.freshness.judge(session, statement) : RUN
   }
@@ -234,6 +244,7 @@ export class SessionLocks {
     const isBind = this.#session.client.reader.type === CLIENT.bind
     this.#current = undefined
     freshness.endStatement()
+    // The lock statement has used its outcome, so the journal moves on to the next one.
     if (!isBind && action?.request !== undefined && journal.next !== undefined) journal.advance()
     if (isRefused) return
     if (portal !== undefined) {
@@ -254,12 +265,13 @@ export class SessionLocks {
   substitute(reader: MessageReader): void {
     if (this.held.isDeadlocked && reader.type === SERVER.error) {
       const whole = reader.peek(reader.size)
+      // The flag stays set until the whole error has arrived.
       this.held.isDeadlocked = whole === undefined
       if (whole !== undefined && errorOf(whole).code === SQLSTATE.canceled)
         reader.replace(errorResponse('ERROR', DEADLOCK))
     }
-    // `exchange.oldest` is the type of the oldest unanswered message. If that is a Close, the response belongs to the client's
-    // own.
+    // `exchange.oldest` is the type of the oldest unanswered message. If that is a Close, the client has sent it itself, and this
+    // CloseComplete does not answer the placeholder.
     if (this.#responses === undefined || this.#session.exchange.oldest === CLIENT.close) return
     if (reader.type !== SERVER.emptyQuery && reader.type !== SERVER.closeComplete) return
     reader.replace(this.#responses)
@@ -283,7 +295,7 @@ export class SessionLocks {
 
   /**
    * Ends the transaction's use of locks. The session calls this whenever its database is idle. That also happens while a
-   * transaction's first statement is still waiting, and then nothing is done.
+   * transaction's first statement is still waiting, and then nothing is done, unless the proxy has aborted that transaction.
    */
   finish(): void {
     const { transaction, phase } = this.#session
@@ -304,6 +316,7 @@ export class SessionLocks {
       current.ran = request
       return { kind: 'wait', until: (signal) => this.held.run(request, signal) }
     }
+    // In a replay, the recorded outcome fits only the same statement with the same parameters.
     const outcome = entry.request.equals(request.messages) ? entry.outcome : REPLAY_DIFFERS
     if (outcome instanceof SqlError) return { kind: 'refuse', error: outcome }
     current.action = { request, responses: outcome }

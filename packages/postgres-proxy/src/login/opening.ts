@@ -13,6 +13,7 @@ import { KEY_SETTING } from './key-names.ts'
 
 /** The size limit of a startup packet, as in PostgreSQL. */
 export const OPENING_BYTES_MAX = 10_000
+/** The protocol name that PostgreSQL's clients offer in the TLS handshake. */
 export const ALPN = ['postgresql']
 /** The first byte of a TLS handshake. No length of an opening packet begins with it. */
 const TLS_HANDSHAKE = 0x16
@@ -61,6 +62,7 @@ export async function readOpening(
     const hello = reader.peek(reader.unread)
     reader.take(reader.unread)
     secure(tls, hello)
+    // No further request for encryption is allowed.
     asked.add(OPENING.tls).add(OPENING.gss)
   }
   for (;;) {
@@ -76,6 +78,7 @@ export async function readOpening(
     if (code !== OPENING.tls && code !== OPENING.gss) return startupOf(code, fields, client, keyNames)
     if (asked.has(code)) throw violation('encryption was asked for twice')
     asked.add(code)
+    // `S` accepts an SSLRequest. `N` declines it, or a request for GSS encryption, and the client may then go on without.
     if (code === OPENING.tls && tls !== undefined) {
       client.socket.write('S')
       secure(tls)
@@ -99,6 +102,8 @@ function startupOf(version: number, fields: Fields, client: Peer, keyNames: read
     throw refusalError(refusal('protocol-version', { version: `${version >>> 16}.${version & 0xffff}` }))
   const parameters = new Map<string, string>()
   for (let name = fields.string(); name !== ''; name = fields.string()) parameters.set(name, fields.string())
+  // The proxy speaks only protocol 3.0, without extensions (`_pq_.*`). NegotiateProtocolVersion tells that to a client that has
+  // asked for more.
   const extensions = [...parameters.keys()].filter((name) => name.startsWith('_pq_.'))
   for (const name of extensions) parameters.delete(name)
   if (version !== OPENING.version3 || extensions.length > 0)
@@ -117,6 +122,7 @@ export function whoAndWhere(
     throw refusalError(refusal('replication-connection'))
   const [keyspace = '', ...afterSlash] = (parameters.get('database') ?? '').split('/')
   const options = [...(parameters.get('options') ?? '').matchAll(OPTION)]
+  // The tenant can stand after the slash, in a startup parameter, or in `options`. All that are given must agree.
   const [tenant, other] = new Set(
     [
       afterSlash.length === 0 ? undefined : afterSlash.join('/'),

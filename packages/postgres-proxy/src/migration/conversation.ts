@@ -1,7 +1,8 @@
 // The server side of PostgreSQL's wire protocol for a schema migration tool, such as Flyway. The tool connects to a temporary
 // endpoint of Meridian (the "migration login" of `meridian schema run`) as if that were one database. `listener.ts` logs the
 // tool in, and runs a `Conversation` for each connection. Each statement goes to a `ToolSession` (in
-// `@meridian/postgres/migrations`), which applies the migration to the databases of all regions.
+// `@meridian/postgres/migrations`), which applies the migration to the databases of all regions. Strings from the wire have one
+// character for each byte: `asText` decodes them as UTF-8, and `asBytes` encodes a text again.
 
 import { splitStatements } from '@meridian/postgres/migrations'
 import type { Parsed, ToolSession } from '@meridian/postgres/migrations'
@@ -71,6 +72,7 @@ export class Conversation {
       const whole = await this.#client.next(BYTES_MAX, signal)
       const [type] = whole
       if (type === CLIENT.terminate) return
+      // `lost` is the error with which the session's database connection has ended.
       if (this.#session.lost !== undefined) throw this.#session.lost
       const fields = new Fields(whole)
       if (
@@ -84,6 +86,7 @@ export class Conversation {
         const taken = isTooLong ? Promise.reject(tooLong()) : this.#take(type, fields, signal)
         await taken.catch(async (error: unknown) => {
           if (!(error instanceof SqlError) || error.code === SQLSTATE.protocolViolation) throw error
+          // `refuse` builds the ErrorResponse, and makes an open transaction fail, as an error of the database would.
           this.#add(await this.#session.refuse(error, error.reason))
         })
         if (type === CLIENT.query) await this.#sync()
@@ -91,7 +94,7 @@ export class Conversation {
     }
   }
 
-  /** Waits for the next message. If that is a statement above the limit, an empty message of its type replaces it. */
+  /** Waits for the next message. If that is a statement above the limit, replaces it by an empty one, and returns true. */
   async #dropIfTooLong(signal: AbortSignal): Promise<boolean> {
     const { reader } = this.#client
     await this.#client.until(() => reader.advance() || undefined, signal)
@@ -120,6 +123,7 @@ export class Conversation {
       }
       case CLIENT.describe: {
         const name = fields.string()
+        // The first letter says what the name means: `P` a portal, and `S` a prepared statement.
         if (name.startsWith('P')) return void (this.#described = this.#portal(name.slice(1)))
         const { parsed, types } = this.#statement(name.slice(1))
         const bytes = Buffer.concat([
@@ -148,6 +152,10 @@ export class Conversation {
     }
   }
 
+  /**
+   * Runs the statements of a simple Query, up to the first error. The session calls `encode` to build the messages that a
+   * database gets for a statement.
+   */
   async #query(statements: readonly Parsed[], signal: AbortSignal): Promise<void> {
     if (statements.length === 0) this.#add([message(SERVER.emptyQuery)])
     for (const parsed of statements) {
@@ -159,6 +167,10 @@ export class Conversation {
     }
   }
 
+  /**
+   * Collects all data of a COPY FROM STDIN before the statement runs, so that each database can get it. The CopyInResponse is
+   * made here: its format is 1 for binary and 0 for text, and it lists no columns.
+   */
   async #readCopy({ sql }: Parsed, signal: AbortSignal): Promise<Buffer[]> {
     this.#add([message(SERVER.copyIn, Buffer.of(Number(/\bbinary\b[\s')]*$/i.test(sql))), int16(0))])
     this.#flush()
@@ -187,8 +199,10 @@ export class Conversation {
           without(await this.#session.run(parsed, encode, false), SERVER.parseComplete, SERVER.bindComplete))
     const description = portal.rest.find(([type]) => type === SERVER.rowDescription)
     const answer = without(portal.rest, SERVER.rowDescription, SERVER.noData)
+    // Answer the Describe that was put off, unless the statement has failed before it had a description.
     if (isDescribed && (description !== undefined || !answer.some(isError)))
       this.#add([description ?? message(SERVER.noData)])
+    // `end` is the first row beyond `rowsMax`, if any. After the last row, only the final message is kept for a further Execute.
     let rows = 0
     const end = answer.findIndex(([type]) => type === SERVER.dataRow && ++rows > rowsMax && rowsMax > 0)
     this.#add(end < 0 ? answer : [...answer.slice(0, end), message(SERVER.portalSuspended)])
@@ -210,6 +224,7 @@ export class Conversation {
     const { name } = node.DeallocateStmt
     if (name === undefined) this.#statements.clear()
     else this.#statements.delete(asBytes(name))
+    // What SQL's PREPARE has prepared does exist in the databases.
     if (this.#session.prepared.has(name)) return undefined
     return [message(SERVER.commandComplete, name === undefined ? 'DEALLOCATE ALL' : 'DEALLOCATE')]
   }
@@ -235,6 +250,7 @@ export class Conversation {
   /** Ends a batch, at a Sync or after a Query: sends the buffered responses, any changed parameters, and ReadyForQuery. */
   async #sync(): Promise<void> {
     const session = this.#session
+    // This commits an implicit transaction. `failure` is the error response if that fails, and otherwise empty.
     const failure = await session.sync()
     // The tool must not show rows, or a success, of a statement that was rolled back.
     if (failure.length > 0) this.#out = this.#out.filter(([type]) => type === SERVER.notice)
@@ -249,6 +265,7 @@ export class Conversation {
       if (this.#reported.get(name) !== text) this.#add([message(SERVER.parameter, asBytes(name), asBytes(text))])
       this.#reported.set(name, text)
     }
+    // Portals end with their transaction. `I` (idle) means that none is open.
     if (session.status === 'I') this.#portals.clear()
     this.#add([ready(session.status.charCodeAt(0))])
     this.#hasFailed = false

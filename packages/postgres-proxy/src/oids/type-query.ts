@@ -10,7 +10,7 @@ import type { Scan } from '../scan/scan.ts'
 import { refusalError } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 
-/** Nearly all statements fail this test, and are not read further. */
+/** A cheap first test. Nearly all statements fail it, and so need not be split into tokens. */
 export const MAY_BE_ABOUT_TYPES: RegExp = /pg_(?:type|enum|range|attribute)|regtype|format_type/i
 const ABOUT_TYPES = /(?:^|\.)(?:pg_(?:type|enum|range|attribute|typeof)|(?:to_)?regtype|format_type)$/
 /**
@@ -37,6 +37,8 @@ export function typeQueryOf(sql: string | undefined, scan?: Scan): TypeQuery | S
     return untranslatable(`this statement about types has more than ${SQL_BYTES_MAX} bytes`)
   try {
     const query = readTypeQuery(sql)
+    // `losesOids`: the query casts a type's OID to a number or text in a place that cannot be traced to a result column, so the
+    // proxy would not know which values to translate.
     return query.losesOids ? untranslatable('this statement computes with such an OID') : query
   } catch {
     // The statement cannot be parsed. The database will report what is wrong with it.

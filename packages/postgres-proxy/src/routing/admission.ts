@@ -29,7 +29,7 @@ export type Admission =
    * by itself. If it rejects with an SqlError, the statement fails with that.
    */
   | { readonly kind: 'wait'; readonly until: (signal: AbortSignal) => Promise<void> }
-  /** More of the statement's Bind has to arrive, or the scan of its text has to end. */
+  /** More of the statement's message has to arrive, or a worker thread has to finish reading its long text. */
   | { readonly kind: 'incomplete' }
   /** The statement fails as if the database had refused it. The session goes on. */
   | { readonly kind: 'refuse'; readonly error: SqlError }
@@ -45,4 +45,5 @@ export const AGAIN: Admission = { kind: 'wait', until: () => Promise.resolve() }
  */
 export type Reason = 'named' | 'global' | 'rows'
 
+/** The error for a global write whose wait has timed out: the home still lacks commits to which its rows may refer. */
 export const HOME_IS_BEHIND: SqlError = refusalError(refusal('home-is-behind'))

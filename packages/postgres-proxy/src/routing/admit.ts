@@ -4,7 +4,9 @@
 // through `session-router.ts`, and again after each wait.
 //
 // The catalog is the proxy's cached schema. A view is what polls have shown of a database's copy of other owners' tenants. The
-// checks, which an operator can switch off, keep statements from reading such a copy while it is incomplete or too old.
+// checks, which an operator can switch off, keep statements from reading such a copy while it is incomplete or too old. Regional
+// state is what databases do not share, such as advisory locks, notifications and local (unreplicated) tables. The home is the
+// database that owns the global tables. `tenancy.current` is the tenant that the session or its transaction has named, if any.
 
 import { systemClock } from '@meridian/loop'
 import { areChecksOn, refusal, route } from '@meridian/postgres/routing'
@@ -41,7 +43,9 @@ export interface Admitted {
   readonly checksRows?: boolean
   /** The name of the portal, if the statement is a Bind. */
   readonly portal?: string | undefined
-  /** The Query to send in place of the client's COPY FROM. */
+  /**
+   * The Query to send in place of the client's COPY FROM. It fails before it stores a row of a tenant that is owned elsewhere.
+   */
   readonly guardedQuery?: Buffer | undefined
 }
 
@@ -63,13 +67,16 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const { destinations, server, upstream, client, longTexts } = session
   const { catalog } = destinations
   const known = destinations.copyAt(server.address)
+  // Rows do not matter if the database owns all tenants, or will reject the statement because its transaction has failed.
   const checksRows = known?.ownsAll !== true && !isRejected(session, statement)
   // Until the first move, most statements need no analysis.
   if (!checksRows && !mayUseRegionalState(session, statement)) return UNCHECKED
 
   const pending = waiting()
+  // `arrive` is true if the transaction is new to this database. What another database has said about rows is then void.
   if (checksRows && router.transaction.arrive(session, pending.sinceMs)) pending.forgetRows()
   const analyzed = catalog.analyze(statement, server)
+  // A text that is too costly for the main thread goes to a worker thread, and is admitted again when that has finished.
   if (analyzed === undefined && catalog.needsWorker(statement))
     return { admission: longTexts.isStatementReady(statement, true) ? AGAIN : INCOMPLETE }
   if (analyzed === undefined) return { admission: withoutCatalog(session, statement, checksRows, pending.sinceMs) }
@@ -87,13 +94,17 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const portal = client.reader.type === CLIENT.bind ? currentPortal(session) : undefined
   const guardedQuery = checksRows ? prepareForOtherTenants(router, subject, facts, outcome) : undefined
   const admission = carryOut(router, pending, subject, facts, outcome)
+  // `advisory-lock`: the statement goes to the session's second connection, which holds its locks at the home.
   const isNotRunHere = outcome.reason === 'advisory-lock' || outcome.reason === 'transaction-has-failed'
   // A statement that only takes advisory locks, and does not run in this database, must not tie the transaction to it.
   const seen = facts.statement.lock !== undefined && isNotRunHere ? catalog.analyze(HARMLESS, server) : analyzed
   return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery }
 }
 
-/** Tells without an analysis whether a statement may use advisory locks, notifications or the local tables of another region. */
+/**
+ * Tells without an analysis whether a statement may use advisory locks, notifications or the local tables of another region. The
+ * last is possible if a named tenant has led the session out of `reading`, the database of the proxy's sessions without a tenant.
+ */
 function mayUseRegionalState({ destinations, tenancy, server, locks }: RoutedSession, statement: Statement): boolean {
   const { catalog, reading } = destinations
   if (catalog.mayNeedHome(statement) || (locks.statement !== undefined && locks.isInUse)) return true
@@ -104,7 +115,9 @@ function mayUseRegionalState({ destinations, tenancy, server, locks }: RoutedSes
 function withoutCatalog(session: RoutedSession, statement: Statement, checksRows: boolean, sinceMs: number): Admission {
   const { destinations, server, tenancy, watch } = session
   const view = destinations.copyAt(server.address)?.view
+  // The checks have two switches: `isOn` for all sessions, and `checksNamed` for those that name a tenant.
   const areChecksOff = view !== undefined && !(tenancy.current === undefined ? view.isOn : view.checksNamed)
+  // The text ends the transaction, as by COMMIT, and has no further work after that.
   const onlyEnds = watch.ending() !== undefined && statement.shape.afterEnd !== 'work'
   const mayRun =
     view?.isOn === false ||
@@ -124,13 +137,16 @@ function prepareForOtherTenants(
   facts: Facts,
   { reason }: Route,
 ): Buffer | undefined {
+  // The statement uses only the named tenant, and no setting (`bySettings`) could lead it to another.
   if (reason === 'named-tenant' && analysis.bySettings === undefined) return undefined
-  // The statement may use any tenant. So the proxy must keep all its read leases, its rights to read each part of the database,
-  // and not give any up as unused before a move.
+  // Unless it only takes advisory locks, the statement may use any tenant. So the proxy must keep all its read leases, its rights
+  // to read each part of the database, and not give any up as unused before a move.
   if (facts.statement.lock === undefined) session.destinations.unused.usedAll()
   if (view === undefined || reason === 'catalog' || reason === 'ends-transaction') return undefined
-  // The statement's Parse may have taken the snapshot.
+  // The Parse of a query or data change (`isAtomic`) may have taken the snapshot, so record how recent the copy is now.
   if (!facts.statement.isQuery && statement.shape.isAtomic) transaction.noteSnapshot(view)
+  // A database without a complete copy may be forbidden to store some tenants. `copyTenant` is the tenant column, if the
+  // statement is a COPY FROM STDIN that can take a WHERE clause.
   const isGuarded = facts.statement.isQuery && areChecksOn(facts) && view.state !== 'complete'
   return isGuarded && analysis.copyTenant !== undefined
     ? guardedCopy(statement.sql ?? '', analysis.copyTenant)
@@ -148,6 +164,7 @@ function carryOut(
   const { session } = router
   switch (outcome.kind) {
     case 'run':
+      // Advisory locks and LISTEN at the home are lost if the home moves, so the session must know that it may have some.
       if (outcome.usesHome === true) session.noteHomeUse()
       if (outcome.reason !== 'transaction-has-failed') session.locks.noteRunsHere()
       return RUN
@@ -164,13 +181,16 @@ function carryOut(
     case 'wait':
       if (outcome.reason === 'responses') return AGAIN
       if (outcome.reason === 'catalog') return awaitCatalog(session, pending.sinceMs)
+      // The statement waits for a poll, because the copy lags, or the database's ownership is unclear. A transaction that came
+      // from a database without all tenants (`isForwarded`) needs every earlier commit here, so `awaitCommits` also asks the
+      // owners for proof of those.
       return outcome.reason === 'copy' && facts.transaction.isForwarded
         ? awaitCommits(session, session.server.address, pending.sinceMs)
         : awaitPoll(session, pending.sinceMs)
   }
 }
 
-/** Makes the statement wait for the catalog, and refuses it once it has waited for `holdMs`. */
+/** Makes the statement wait for the catalog, and refuses it once it has waited for the proxy's limit, `holdMs`. */
 function awaitCatalog(session: RoutedSession, sinceMs: number): Admission {
   // The check starts to load the catalog.
   isCatalogFresh(session)

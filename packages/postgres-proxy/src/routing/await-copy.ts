@@ -17,8 +17,9 @@ import type { RoutedSession } from './routed-session.ts'
 const FIRST_POLLS_EVERY_MS = 4
 
 /**
- * Whether a poll has found the commit of time `atMs` in the copy. The last argument is its receipt: the writer's node name
- * and LSN.
+ * Whether a poll has found the commit of time `atMs` in the copy. Either the heartbeats prove it (`currentAtMs`), or the last
+ * poll has found the copy complete, and past the commit's receipt. The last argument is that receipt: the writer's node name and
+ * LSN.
  */
 const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean =>
   view.currentAtMs >= atMs || (view.completeAtMs >= view.polledAtMs && (view.receipts[node] ?? 0) >= Number(lsn))
@@ -29,8 +30,8 @@ export const isOutsideReading = ({ destinations, server }: RoutedSession): boole
 
 /**
  * Waits after a transaction outside the reading database. Afterwards, no session of this region reads the copy without the
- * commits from before this call, unless its `meridian.max_age` allows older rows. `postgres/src/stored/sql/copy-lease-sql.ts`
- * has the protocol.
+ * commits from before this call, unless its `meridian.max_age` allows older rows. The wait ends when the copy has those commits,
+ * when nobody reads it, or after the age that readers allow by default (`COPY_LEASE.ageMs`, 2 s).
  *
  * @param allowsOld this session allows older rows, so it needs the commit there even if nobody else reads
  * @param askReceipt returns the LSN of the session's commit. Without it, only the heartbeats show how recent the copy is
@@ -43,7 +44,8 @@ export async function awaitCopy(
 ): Promise<boolean> {
   const { destinations, upstream } = session
   const atMs = systemClock.nowMs()
-  // After this time, a copy without the commit is too old for ordinary readers anyway.
+  // After this time, a copy without the commit is too old for ordinary readers anyway. `SAFE_SHARE` adds a margin for clock
+  // drift.
   const endMs = atMs + COPY_LEASE.ageMs / SAFE_SHARE
   // Each turn looks at the last poll of the reading database (`view`). If that settles nothing, it fetches the receipt, once, or
   // waits for another poll.
@@ -53,13 +55,14 @@ export async function awaitCopy(
     const { view } = copy
     if (view !== undefined && view.polledAtMs >= atMs) {
       // `isOn`: the proxy's checks of reads are enabled. `isUnread`: no proxy relies on this copy now, and any that starts to
-      // will see this commit.
+      // will see this commit. But a session that allows older rows may still read a complete copy, so it goes on waiting.
       if (!view.isOn || hasCommit(view, atMs, receipt ?? [])) return true
       if (view.isUnread && !(allowsOld && view.state === 'complete')) return false
     }
     const nowMs = systemClock.nowMs()
     const leftMs = endMs - nowMs
     if (leftMs <= 0) return false
+    // A poll has missed the commit, which is so recent that it is probably being applied right now.
     const hasJustMissed = receipt !== undefined && (view?.polledAtMs ?? 0) >= atMs && nowMs - atMs < COPY_EVERY_MS
     // A copy that is not complete needs no receipt, which may cost a round trip.
     if (askReceipt !== undefined && receipt === undefined && view?.isOn === true && view.state === 'complete')

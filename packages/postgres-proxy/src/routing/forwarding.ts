@@ -15,25 +15,31 @@ import type { RoutedSession } from './routed-session.ts'
 /** Another database that has the rows of all tenants. */
 interface CompleteCopy {
   readonly address: string
-  /** A key that routes a transaction to the database. */
+  /** An encoded tenant that the database owns, by which a transaction is routed there. */
   readonly key: Key
   /** Whether the database has every commit from before the statement arrived. */
   readonly state: 'current' | 'late'
 }
 
-/** Chooses the nearest complete copy that follows all owners, or else any. @param sinceMs when the statement arrived */
+/**
+ * Chooses the nearest complete copy whose replication is keeping up, or else the nearest at all.
+ *
+ * @param sinceMs when the statement arrived
+ */
 export function completeCopyFor(session: RoutedSession, sinceMs: number): CompleteCopy | undefined {
   const { destinations, server, upstream } = session
   const candidates = destinations.owners
     .filter(({ holdsAll, address }) => holdsAll && address !== server.address)
     .map(({ address, key }) => ({ address, key, view: destinations.watch(address, upstream.options.login).copy.view }))
-    // `view` is the last poll of the database. `absent` means that it lacks some tenants, whatever the map says.
+    // `view` is the last poll of the database. `absent` means that it lacks some tenants, although the control plane lists it as
+    // holding all.
     .filter(({ view }) => view?.state !== 'absent')
     .toSorted((a, b) => destinations.link(a.address).distanceMs - destinations.link(b.address).distanceMs)
   // A database has a copy lease if a recent poll has found its copy complete, and at most about 2 s old.
   const chosen = candidates.find(({ view }) => hasCopyLease(view)) ?? candidates[0]
   if (chosen === undefined) return undefined
   const { address, key, view } = chosen
+  // The copy must have every commit from before `floorMs`, which is here the statement's arrival.
   const demand = { sinceMs, floorMs: sinceMs, maxAgeMs: COPY_LEASE.ageMs }
   return {
     address,
@@ -58,7 +64,9 @@ export function awaitCommits({ destinations, upstream }: RoutedSession, address:
   const until = (signal: AbortSignal): Promise<void> => {
     const { login } = upstream.options
     const { copy } = destinations.watch(address, login)
-    // Receipts are LSNs that the owners send on request. They prove the copy current sooner than the periodic heartbeats do.
+    // Receipts are LSNs that the owners send on request. They prove the copy current sooner than the periodic heartbeats do. They
+    // are not used for the reading database, where sessions without a tenant run, because the commits that wait for that copy
+    // judge its age only by the heartbeats.
     if (address !== destinations.reading.address && hasCopyLease(copy.view))
       destinations.receipts.request(address, sinceMs, login)
     return copy.next('reader', sinceMs, COPY_EVERY_MS, signal)

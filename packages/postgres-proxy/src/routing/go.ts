@@ -30,8 +30,10 @@ export function go(
   const { session, transaction } = router
   const { destinations, tenancy, upstream } = session
   switch (target.to) {
+    // The statement only takes or releases advisory locks. A second connection runs it at the home, and the session stays.
     case 'lock-connection':
       return session.locks.runAtHome(subject.statement)
+    // The snapshot is too old. The transaction begins again in the same database, and looks its rows' tenants up again.
     case 'new-snapshot':
       transaction.renewSnapshot()
       pending.forgetRows()
@@ -47,6 +49,8 @@ export function go(
     }
     case 'owner':
     case 'session-database': {
+      // `session-database` is the owner of the tenant that the client has named. If there is none, `routedKey` gives a key of the
+      // database in which the proxy runs sessions without a tenant.
       const key = target.to === 'owner' ? target.key : tenancy.current
       const delay = target.to === 'owner' ? awaitReadyOwner(router, pending, subject, facts, key) : undefined
       if (delay !== undefined) return delay
@@ -63,7 +67,11 @@ export function go(
   }
 }
 
-/** Returns undefined if the statement may leave for the owner of `key` at once. */
+/**
+ * Returns undefined if the statement may leave for the owner of `key` at once. It waits, or is refused, while that owner is down
+ * (`awaitOwner`). A read that leaves a late copy also waits until the owner shows all commits that the copy may have shown
+ * (`leaveLateCopy`), so that no row goes back to an earlier value. A session that allows old rows does without that.
+ */
 function awaitReadyOwner(
   { session, settings, ownerRead }: RouterView,
   { sinceMs }: PendingStatement,
@@ -83,6 +91,7 @@ function goHome(
   analysis: StatementAnalysis,
 ): Admission {
   const { homeKey: key } = session.destinations
+  // The wait is for an UPDATE or DELETE of global rows (`searchesGlobal`), and for a plain INSERT of one.
   if (analysis.searchesGlobal !== true && analysis.insertsGlobalRow !== true) return routeTo(key)
   session.meter?.writesGlobalRows()
   const isReplayed = !session.exchange.isIdle

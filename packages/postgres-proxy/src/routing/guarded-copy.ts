@@ -13,7 +13,8 @@ import { asBytes, CLIENT, message } from '../wire/messages.ts'
 export function guardedCopy(sql: string, tenantColumn: string): Buffer {
   const tenant = asBytes(quoteName(tenantColumn))
   // For a foreign tenant, the SQL function `meridian.admit` raises the fence's own error. If the tenant has just moved here, it
-  // returns instead, and `meridian.refuse` raises an error that asks the client to retry.
+  // returns instead, and `meridian.refuse` raises an error that asks the client to retry. `is null` only makes the call a boolean
+  // expression.
   const refusal = `meridian.refuse('NOT_LEADER', meridian.admit(${tenant})::pg_catalog.text) is null`
   const guard = `where case when meridian.owns(${tenant}) then true else ${refusal} end`
   // The line break ends a `--` comment with which the client's text may end.

@@ -5,6 +5,8 @@
 // In an analysis, `isOpaque` means that a statement may do more than its text shows, and `reach: 'open'` that it may reach any
 // tenant. `unproven`, `regional` and `homeOnly` are set if it is not known to be safe on a replica, is tied to its database (as
 // by NOTIFY), or needs the database that owns the global tables. `pins` are the values that limit it to certain tenants.
+// `perDatabase` lists the features that it uses and that databases do not share, such as advisory locks. `writes` and `locks` are
+// the kinds of tables that it writes or locks. `hasUnknownName` means a table or function that the proxy's cached schema lacks.
 
 import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
 import { NONE, ownerOf } from './facts/owners.ts'
@@ -32,9 +34,11 @@ export function isAcceptedHere(
 ): boolean {
   if (analysis === undefined || onlyReads(analysis)) return analysis !== undefined
   const { writes, locks, pins, insertsOneRow, setsTenant, unproven, regional, homeOnly } = analysis
+  // It must write only tenant tables, lock no global row, and not assign the tenant column, which could move a row away.
   if (!writes.has('tenant') || writes.size > 1 || locks.has('global') || setsTenant) return false
   if (analysis.reach === 'open' || (unproven ?? regional ?? homeOnly) !== undefined) return false
   // One of several new rows may have NULL as its tenant, and so be a global row.
   if (insertsOneRow !== true && pins.some(({ isInserted }) => isInserted)) return false
+  // It must name tenants directly, and this database must own them all. A row's key would need a query to find its tenant.
   return (named?.tenants.length ?? 0) > 0 && ownerOf(named, NONE, server.address, destinations).owner === 'here'
 }

@@ -14,7 +14,7 @@ const PORTALS_MAX = 1_000
 type Actions = Pick<StatementAnalysis, 'changesSettings' | 'readsCursor' | 'opensCursor'>
 const UNKNOWN_ACTIONS: Actions = { changesSettings: true, readsCursor: true }
 
-/** The settings that confine a cursor or portal to the tenants of its database. */
+/** The settings that confine a cursor or portal to the tenants of its database. The statement relies on their values. */
 export interface Reliance {
   /** The statement's analysis, reduced to the conditions that take their tenant from a setting. */
   readonly analyzed: AnalyzedText
@@ -24,8 +24,10 @@ export interface Reliance {
 
 /** Reduces an analysis to its pins (the conditions that limit it to certain tenants) that read a setting, if it has any. */
 function settingsOf({ analysis, literals }: AnalyzedText): AnalyzedText | undefined {
+  // `targetPins` is set if only the rows that the statement writes or locks are limited to certain tenants.
   const pins = (analysis.targetPins ?? analysis.pins).filter(({ setting }) => setting !== undefined)
   if (pins.length === 0) return undefined
+  // The result says: the statement may reach any tenant (`open`), except that these settings limit it (`pinned`).
   return { analysis: { ...analysis, reach: 'open', bySettings: { reach: 'pinned', pins, why: undefined } }, literals }
 }
 
@@ -34,9 +36,14 @@ export class OpenPortals {
   /** How often the settings may have changed. */
   changes = 0
   readonly #portals = new Map<string, { readonly actions: Actions; readonly reliance: Reliance | undefined }>()
-  /** Functions compute the names of their cursors, so cursors are keyed by the queries for their settings. */
+  /**
+   * A cursor's name may be unknown, because a function can compute it. So cursors are keyed by the queries that read their
+   * settings, and a FETCH checks them all.
+   */
   readonly #cursors = new Map<string, Reliance>()
-  /** A cursor WITH HOLD reads its rows at the commit, which no statement may announce. */
+  /**
+   * A cursor WITH HOLD reads its rows at the commit. That can be implicit, so there may be no statement before which to check.
+   */
   #hasHeldCursor = false
 
   /**
@@ -53,14 +60,15 @@ export class OpenPortals {
       this.#addCursor(reliance)
       this.#hasHeldCursor ||= actions.opensCursor === 'held'
     }
-    // The Map evicts its oldest entries, so a name that is bound again is deleted first, unless it is the only one. A Query
-    // destroys the unnamed portal.
+    // The oldest portals are evicted below, so a name that is bound again is deleted first, which makes it the newest. With a
+    // single entry, the order does not matter. A Query destroys the unnamed portal.
     if (portal === undefined || this.#portals.size > 1) this.#portals.delete(portal ?? '')
     if (portal !== undefined) this.#portals.set(portal, { actions, reliance })
     if (this.#portals.size <= PORTALS_MAX) return
     for (const [name, oldest] of this.#portals) {
       if (this.#portals.size <= PORTALS_MAX) break
       this.#portals.delete(name)
+      // An evicted portal may still be executed, so its settings are kept like those of a cursor.
       if (oldest.reliance !== undefined) this.#addCursor(oldest.reliance)
     }
   }

@@ -22,7 +22,11 @@ export function isDown({ destinations, upstream }: RoutedSession, address: strin
   return silentMs > (mayBeReplaced ? holdMs : holdMs * BRIEF_SHARE)
 }
 
-/** Whether a statement that needs all owners has waited as long as it may. @param sinceMs when it arrived */
+/**
+ * Whether a statement that needs all owners has waited as long as it may. `view` is the last poll of the session's database.
+ *
+ * @param sinceMs when it arrived
+ */
 export function isOverdue(session: RoutedSession, view: CopyView, sinceMs: number): boolean {
   const { destinations, server, upstream } = session
   const [waitedMs, { holdMs }] = [systemClock.nowMs() - sinceMs, upstream.options]
@@ -34,12 +38,13 @@ export function isOverdue(session: RoutedSession, view: CopyView, sinceMs: numbe
 
 /**
  * Keeps a statement from going to the owner of `key` (an encoded tenant) while that database is down: the statement waits
- * briefly, and is then refused. Returns undefined if it may go, as it always may for the tenant that its session has named.
- * `go.ts` calls this before it sends a statement to an owner.
+ * briefly, and is then refused. Returns undefined if it may go. `go.ts` calls this before it sends a statement to an owner.
  */
 export function awaitOwner(session: RoutedSession, key: Key | undefined, sinceMs: number): Admission | undefined {
   const { destinations, server, tenancy, upstream } = session
   const owner = destinations.find(key)
+  // The tenant that the client has named (`tenancy.current`) is exempt: the transaction belongs in that database anyway, and so
+  // gets the whole hold time while it connects. So does a tenant without an owner, for which `find` returns a string.
   if (key === tenancy.current || typeof owner === 'string' || owner.clientAddress === server.address) return undefined
   if (!isDown(session, owner.clientAddress, destinations.standbys(owner).length > 0)) return undefined
   if (systemClock.nowMs() - sinceMs <= upstream.options.holdMs * BRIEF_SHARE)

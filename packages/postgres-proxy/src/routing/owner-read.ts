@@ -30,6 +30,7 @@ export class OwnerRead {
     sinceMs: number,
   ): Admission | undefined {
     const { destinations, server, tenancy, upstream } = session
+    // The rule concerns only a read without a named tenant that comes from the reading database, and goes to another one.
     if (tenancy.current !== undefined || !onlyReads(analysis)) return undefined
     if (server.address !== destinations.reading.address && !this.#hasLeftCopy) return undefined
     const owner = destinations.find(key)
@@ -38,12 +39,15 @@ export class OwnerRead {
 
     const { login, holdMs } = upstream.options
     const { copy, failure } = destinations.watch(owner.clientAddress, login)
-    // The session itself waits for an owner that cannot be reached, and reports the cause.
+    // `copy` has the polls of the owner. Before the first result (`view`), the read waits, unless the owner cannot be reached: it
+    // then goes, because the session's attempt to connect has its own wait, and reports the cause. After that result, it goes if
+    // the owner has no synchronous standby, or shows all commits from before the read arrived (`sinceMs`).
     const mayGo =
       copy.view === undefined
         ? failure !== undefined || isDown(session, owner.clientAddress, false)
         : !copy.isSynchronous || copy.visibleCommits.check(sinceMs)
     if (mayGo) return undefined
+    // `holdMs` is the longest time for which the proxy lets a statement wait.
     if (systemClock.nowMs() - sinceMs <= holdMs)
       return { kind: 'wait', until: (signal) => destinations.changed(COPY_EVERY_MS, signal) }
     const region = owner.region ?? 'the region of the tenant'
@@ -57,8 +61,8 @@ export class OwnerRead {
 
   /**
    * Returns the wait that must precede the last responses of an ended transaction, if any. Unlike the wait after a write, it does
-   * not ask the owner for an LSN, because that request is itself a write. If the copy stays late, the session may still allow
-   * older rows, and then read a copy that lacks what it has seen.
+   * not ask the owner for an LSN, because that request is itself a write. The wait is limited. So if the copy stays late, a
+   * session that allows old rows (`allowsOld`) can afterwards read a copy that lacks what it has seen.
    */
   waitFor(session: RoutedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
     return this.mayWait(session) ? async () => void (await awaitCopy(session, allowsOld)) : undefined

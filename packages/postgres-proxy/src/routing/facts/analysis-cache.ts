@@ -6,7 +6,7 @@ import { INLINE_BYTES_MAX } from '../../scan/scan.ts'
 import type { Statement } from '../../sql/statements.ts'
 
 const BYTES_MAX = 8 * 1024 * 1024
-/** The estimated memory of an entry without its text, and of each condition that names its tenants. */
+/** The estimated memory of an entry without its text, and of each condition that names its tenants (`pins`). */
 const ENTRY_BYTES = 1024
 /** Only a text with such a character can depend on `client_encoding` or `standard_conforming_strings`. */
 const DEPENDS_ON_SETTINGS = /[\\\x80-\xff]/
@@ -34,6 +34,7 @@ export class AnalysisCache {
     if (hasParameters) this.#byStatement.set(statement, analyzed)
     // A text that has its values as literals seldom comes again.
     else if (analyzed.literals.length > 0) return
+    // A text above `INLINE_BYTES_MAX` is analyzed by a worker thread, and is too long to be a key.
     if (sql === undefined || sql.length > INLINE_BYTES_MAX || DEPENDS_ON_SETTINGS.test(sql)) return
     // A table or function that the catalog lacks may be created at any moment, so such an analysis is not shared.
     if (analyzed.analysis.hasUnknownName === true) return

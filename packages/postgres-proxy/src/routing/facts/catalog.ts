@@ -59,13 +59,13 @@ export class SharedCatalog {
   readonly seen: SeenStatements
   /**
    * The part of the catalog that sessions use without an analysis, such as the local tables and the functions that may set the
-   * tenant.
+   * tenant. Local tables are those that are not replicated.
    */
   readonly forSessions = new SessionCatalog()
   readonly scanPool: ScanPool = new ScanPool()
   /** The text of the catalog, from which the workers of the pool build their own analyzers. */
   json: string | undefined
-  /** When a session last changed a function. */
+  /** When a session last created, altered or dropped a function, which may have made the catalog outdated. */
   doubtedAtMs = -Infinity
   #analyzer: Analyzer | undefined
   #fingerprint: CatalogFingerprint | undefined
@@ -74,8 +74,10 @@ export class SharedCatalog {
   #costlySql: string | undefined
   #isSampleInWorker = false
   #nextLoadMs = -Infinity
+  /** The present second, and how many samples it has had. */
   #second = 0
   #samples = 0
+  /** Sampled texts that wait for the first catalog. */
   #waiting: string[] = []
   #waitingChars = 0
   readonly #closed = new AbortController()
@@ -91,8 +93,8 @@ export class SharedCatalog {
    * @param login the credentials of any session
    */
   isFresh(fingerprint: CatalogFingerprint | undefined, address: string, login: ServerLogin): boolean {
-    // A load is needed only without a catalog, or if a different fingerprint was read after it. An unknown one proves
-    // nothing.
+    // A load is needed only without a catalog, or if a different fingerprint was read after the catalog. If the database's
+    // fingerprint is unknown, nothing is loaded, but the catalog does not count as fresh either.
     const own = this.#fingerprint
     if (
       own !== undefined &&
@@ -119,6 +121,7 @@ export class SharedCatalog {
    * @param server the connection whose settings tell how to read the text
    */
   analyze(prepared: Statement, { parameters }: ServerConnection): AnalyzedText | undefined {
+    // `scanned` is a worker thread's result for this statement. `analyzeBriefly` gives up if the text needs too much work.
     const { scanned } = prepared
     if (scanned !== undefined && scanned.sql === prepared.sql) return scanned.analyzed
     let analyzed = this.#known.get(prepared)
@@ -137,7 +140,10 @@ export class SharedCatalog {
     return sql !== undefined && sql === this.#costlySql
   }
 
-  /** Scans a text in a worker thread. The analysis of a short text then serves all statements of its shape. */
+  /**
+   * Scans a text in a worker thread. The analysis of a short text then serves all statements that differ from it only in their
+   * literals.
+   */
   async scan(sql: string, context: ScanContext, signal: AbortSignal): Promise<Scan> {
     const scan = await this.scanPool.scan(sql, context, signal)
     if (sql.length <= INLINE_BYTES_MAX && scan.analyzed !== undefined && context.catalogJson === this.json)
@@ -188,8 +194,8 @@ export class SharedCatalog {
   }
 
   /**
-   * Loads the catalog on a connection of its own: reading a view's text waits for table locks, which must not delay lease
-   * renewals.
+   * Loads the catalog on a connection of its own: reading a view's text waits for table locks, which must not delay the polls of
+   * the database, on which all sessions depend.
    */
   async #load(address: string, login: ServerLogin): Promise<void> {
     this.#nextLoadMs = Infinity
@@ -204,6 +210,7 @@ export class SharedCatalog {
         await this.forSessions.read(server, signal)
         const json = decoded(await ask(CATALOG_SQL))
         const analyzer = (this.#analyzer = new Analyzer(parseCatalog(json)))
+        // An unchanged text keeps its old string, so that comparisons with it stay cheap.
         if (json !== this.json) this.json = json
         this.#fingerprint = { text, atMs }
         this.#known = new AnalysisCache()

@@ -40,7 +40,10 @@ export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'sta
   readonly completeAtMs: number
   /** The copy had all commits from before this time. */
   readonly currentAtMs: number
-  /** Like `currentAtMs`, but only from polls at which writers knew that the copy is being read, and so waited for it. */
+  /**
+   * Like `currentAtMs`, but only from polls that granted a copy lease. Only then do commits elsewhere wait for this copy, so that
+   * their clients can read their own writes here.
+   */
   readonly leasedAtMs: number
 }
 
@@ -71,6 +74,7 @@ export interface ExpectedReceipts {
   readonly lsns: ReadonlyMap<string, number>
 }
 
+/** The most sets of receipts that are awaited at one time. The oldest are dropped. */
 const EXPECTED_MAX = 256
 const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
 /** The view of a database whose Meridian schema is too old to report on its copy. */
@@ -86,7 +90,8 @@ const UNCHECKED: CopyView = {
 
 /** Whether the copy is complete and recent enough for a statement at `nowMs`. */
 export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
-  // A session that allows older rows than the default does not rely on writers having waited for this copy.
+  // A session that allows older rows than the default (`COPY_LEASE.ageMs`, 2 s) does not rely on writers having waited for this
+  // copy.
   const atMs = maxAgeMs > COPY_LEASE.ageMs ? view.currentAtMs : view.leasedAtMs
   return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
 }
@@ -116,13 +121,14 @@ export function viewAfter(
     receipts,
     polledAtMs: sentAtMs,
   }
-  // An incomplete copy has no age.
+  // `ageMs` is the copy's age by its heartbeats. An incomplete copy has none.
   if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
   // Receipts count only if every database that the copy follows has given one.
   const sources = Object.entries(receipts)
   const applied = expected.findLast(
     ({ lsns }) => sources.length > 0 && sources.every(([node, lsn = 0]) => lsn >= (lsns.get(node) ?? Infinity)),
   )
+  // The copy has all commits up to the later of two times: that which the heartbeats prove, and that which the receipts do.
   const atMs = Math.max(sentAtMs - ageMs, Math.min(sentAtMs, applied?.atMs ?? -Infinity))
   return {
     ...seen,
@@ -135,7 +141,7 @@ export function viewAfter(
 /** Sends a query on the proxy's own monitoring connection to the database. */
 export type Ask = (sql: string, onRow: (row: Row, sentAtMs: number) => void) => void
 
-/** Keeps the copy lease of one database. */
+/** Polls one database for the state of its copy, and so renews the copy lease. */
 export class CopyWatch {
   /** What the polls have shown. Undefined before the first result. */
   view: CopyView | undefined
@@ -146,7 +152,9 @@ export class CopyWatch {
   readonly #ask: Ask
   readonly #listeners = new Set<() => void>()
   #expected: readonly ExpectedReceipts[] = []
+  /** The database is known to have the polling function. */
   #isInstalled = false
+  /** How many statements `countUnchecked` has counted since the last poll. */
   #unchecked = 0
   /** A commit has begun to wait for this copy since the last poll. The next poll tells the database so. */
   #hasWriter = false
@@ -165,6 +173,7 @@ export class CopyWatch {
   /** Whether the database owns every tenant, and no move has begun to take one away since the last poll. */
   get ownsAll(): boolean {
     const { view } = this
+    // An owner counts as complete only while it may write all its tenants, so the last poll must have found it complete.
     return view?.state === 'owner' && view.completeAtMs >= view.polledAtMs && view.polledAtMs > this.#ownershipStaleAtMs
   }
 
@@ -189,8 +198,8 @@ export class CopyWatch {
   }
 
   /**
-   * Lets the next polls look for these receipts. Do not use it for the reading database: commits that wait for that one judge
-   * its age only by the heartbeats.
+   * Lets the next polls look for these receipts. Do not use it for the reading database: the commits that wait for that one judge
+   * its age only by the heartbeats, so its readers must do the same.
    */
   expect(receipts: ExpectedReceipts): void {
     this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipts]
@@ -220,7 +229,7 @@ export class CopyWatch {
   }
 
   /**
-   * Polls, unless a poll was sent just now and after `sinceMs`. Resolves at the next result, or after `ms`.
+   * Polls, unless the last poll was sent after `sinceMs` and within `COPY_EVERY_MS`. Resolves at the next result, or after `ms`.
    *
    * @param who whether a statement or a commit is waiting
    */

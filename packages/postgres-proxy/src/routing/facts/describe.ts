@@ -1,10 +1,12 @@
 // Describes a real session, its transaction and its database as the `Facts` from which `route` decides where a statement runs.
 // `routing/admit.ts` calls `describe` for each statement that it routes, so whatever is costly is a function, which `route` calls
-// only if necessary. `postgres/src/routing/facts.ts` explains each field.
+// only if necessary.
 //
 // The home is the database that owns the global tables, and the reading database is where this proxy's sessions without a
 // tenant run. A copy is a database's replica of other owners' tenants, and `view` is what polls have shown of it. A replay
-// rolls a transaction back, and runs its statements again in another database.
+// rolls a transaction back, and runs its statements again in another database. The fence is a database's triggers, which refuse
+// writes to rows that it does not own. A session or a transaction can name a tenant, and then runs at its owner. An atomic
+// statement is a single query or data change.
 
 import { systemClock } from '@meridian/loop'
 import type { Facts } from '@meridian/postgres/routing'
@@ -40,16 +42,22 @@ function sessionFacts({ session, settings }: RouterView, statement: Statement): 
   const { tenancy, watch, locks } = session
   const { isSerializable, keepsToOwned } = settings.during(statement)
   return {
+    // `current` is the tenant that applies now, and `key` is the session's own, which outlasts the transaction.
     hasTenant: tenancy.current !== undefined,
     hasLastingTenant: tenancy.key !== undefined,
+    // Obstacles are session state that cannot move to another database, such as temporary tables.
     mayHaveObstacles: watch.mayHaveObstacle,
+    // The lock connection is a second connection, which holds the session's advisory locks at the home.
     usesLockConnection: locks.isInUse,
     holdsLocksAtHome: locks.isHolding,
     areSettingsKnown: settings.isKnown,
     hasValidMaxAge: settings.maxAgeMs !== undefined,
     isSerializable,
+    // The level is REPEATABLE READ or SERIALIZABLE.
     keepsSnapshot: settings.keepsSnapshot,
+    // The setting `meridian.rows` is `owned`: the session wants only the tenants that this database owns.
     keepsToOwned,
+    // The setting `meridian.regional`: the features, such as advisory locks, that need not be shared with other regions.
     regional: settings.regional,
   }
 }
@@ -60,6 +68,7 @@ function transactionFacts(router: RouterView, { statement, view }: Subject, nowM
   const { globalWrite, hasSent } = session.transaction
   // The Parse before a Bind may have taken the snapshot.
   const hasParsed = session.client.reader.type === CLIENT.bind && statement.shape.isAtomic
+  // If all statements read one snapshot, returns the state of the copy when that was taken.
   const keptSnapshot = (): typeof transaction.snapshot =>
     settings.keepsSnapshot
       ? (transaction.snapshot ?? (hasParsed && view ? { view, atMs: nowMs } : undefined))
@@ -69,42 +78,55 @@ function transactionFacts(router: RouterView, { statement, view }: Subject, nowM
     isAnswered: exchange.isAnswered,
     hasFailed: session.hasFailed,
     isReplaying: session.isReplaying,
+    // The proxy could roll the transaction back and restart it. `isPassing`: it is doing nothing but relaying messages.
     mayBeginAgain: !exchange.isIdle && !session.hasFailed && session.isPassing,
+    // The transaction is routed by another tenant than its session: it has named one, or the proxy has chosen one for it.
     isDiverted: tenancy.isDiverted,
+    // The proxy has led the transaction away from the database of its tenant, or of its session.
     isAway: tenancy.isVisiting,
+    // The transaction has left a database that lacks some tenants.
     isForwarded: transaction.isForwarded,
+    // It was replayed after the fence refused a write, or (`wasSentHome`) at the home before the fence could refuse one.
     wasRerouted: recorder.reroutes > 0,
     wasSentHome: transaction.wasSentHome,
+    // How often it has changed its database.
     hops: transaction.hops,
+    // What ties it to this database, as a phrase for an error message, such as `uses NOTIFY`.
     regional: transaction.regional,
     hasLocked: transaction.hasLocked,
+    // A command tag has shown changed rows. `mayHaveWritten` also covers writes in WITH or in a function.
     hasWritten: hasSent && recorder.hasWritten,
     mayHaveWritten: transaction.mayHaveWritten,
     hasWrittenGlobal: globalWrite.table !== undefined,
     hasWrittenOnlyGlobal: globalWrite.mayBeReplayed,
+    // The transaction runs in another database than the one in which its session would run COMMIT PREPARED.
     isApartFromSession: () => tenancy.isDiverted && tenancy.isAwayFrom(tenancy.key),
     hasOldSnapshot: () => {
       const snapshot = keptSnapshot()
       return snapshot !== undefined && !isCopyCurrent(router, snapshot.view, snapshot.atMs, snapshot.atMs)
     },
+    // The client has read nothing from the snapshot yet, so the transaction could restart for a newer one.
     hasUnusedSnapshot: () => !transaction.isSnapshotFinal && keptSnapshot() !== undefined,
     wouldReplayAtHome: () => transaction.onlyReads && wouldReplayAtHome(session),
   }
 }
 
 /**
- * Whether a transaction that has only read is certain to be replayed at the home if this statement writes global rows. It is
- * not if a statement that waits behind this one could write a tenant, or if the home may lack the rows that it has read. It may
- * then have to write its global rows where it is.
+ * Whether a transaction that has only read is certain to be replayed at the home if this statement writes global rows. That is
+ * uncertain if a statement behind this one could write a tenant, or if the home may lack the rows that the transaction has read.
+ * The transaction may then have to write its global rows in its present database.
  */
 function wouldReplayAtHome(session: RoutedSession): boolean {
   const { destinations, upstream, tenancy, recorder, exchange, watch, client } = session
   if (session.isReplaying || session.hasFailed || tenancy.isVisiting || watch.mayHaveObstacle) return false
   if (!upstream.isOwnedElsewhere(destinations.homeKey)) return false
-  // The letters are the types of one Query, or of a Bind whose statement is the last of its batch.
+  // The rest of the batch must be one Query, or else Bind, an optional Describe, Execute, an optional Flush (`H`), and Sync.
   const batch = restOfBatch(client.reader)
   if (!/^(?:Q|BD?EH?S)$/.test(typesOf(batch))) return false
+  // This statement is the whole transaction.
   if (exchange.status === IDLE && !exchange.isRunningBatch) return true
+  // Otherwise no message may wait behind the batch, the transaction must be recorded in full (`isKept`) and not have been
+  // rerouted yet, and every owner must keep a copy of all tenants.
   const isLast = batch.reduce((bytes, { length }) => bytes + length, 0) === client.reader.unread
   return isLast && recorder.isKept && recorder.reroutes === 0 && !destinations.hasPartialOwner
 }
@@ -113,26 +135,36 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
   const [{ session, transaction }, { view, analyzed, checksRows }] = [router, subject]
   const { destinations, server, tenancy } = session
   return {
+    // The database is the `owner` of all tenants, or its copy is `complete`, still `coming`, or `absent` for some tenants.
     state: view?.state,
     ownsAll: destinations.copyAt(server.address)?.ownsAll === true,
+    // The checks keep statements from an incomplete or old copy. An operator can switch them off: for all sessions, or only for
+    // those that name a tenant.
     hasChecks: view?.isOn === true,
     hasChecksForTenants: view?.checksNamed === true,
     isReading: server.address === destinations.reading.address,
-    // A name that the catalog lacks may have been created a moment ago.
+    // The catalog is the proxy's cached schema. It matters only if the route depends on the statement's rows (`checksRows`),
+    // which it does not at the owner of all tenants. A name that the catalog lacks may have been created a moment ago, so only a
+    // comparison with the database since the statement arrived (`sinceMs`) counts then.
     isCatalogFresh: checksRows && isCatalogFresh(session, analyzed.analysis.hasUnknownName ? sinceMs : undefined),
     hasPolled: view !== undefined && view.polledAtMs >= sinceMs,
+    // The copy has every commit from before the statement arrived.
     hasLatest: view !== undefined && view.currentAtMs >= (transaction.arrivedAtMs ?? Infinity),
+    // The copy may lack commits from before the session got its last advisory lock.
     isOlderThanLock: view !== undefined && view.leasedAtMs < session.locks.floorMs,
     isHome: () => {
       const home = destinations.find(destinations.homeKey)
       return typeof home === 'string' ? undefined : home.clientAddress === server.address
     },
     isCurrent: () => view !== undefined && isCopyCurrent(router, view, nowMs, sinceMs),
+    // A recent poll has found the copy complete, and at most about 2 s old.
     isFollowing: () => hasCopyLease(view),
     hasNamedTenant: () => tenancy.current !== undefined && destinations.hasCopyAt(tenancy.current, server.address),
+    // Whether all, some or none of the owners keep a copy of every tenant.
     completeOwners: () =>
       !destinations.hasPartialOwner ? 'all' : destinations.owners.some(({ holdsAll }) => holdsAll) ? 'some' : 'none',
     hasOwners: () => destinations.owners.length > 0,
+    // Whether another owner's copy of every tenant is `current` or `late`. Undefined if there is none.
     completeCopy: () => completeCopyFor(session, sinceMs)?.state,
   }
 }
@@ -141,8 +173,9 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
  * Whether the copy is recent enough for this session. Besides respecting `meridian.max_age`, the copy must have all commits from
  * before `floorMs`, which depends on the database:
  *
- * - In the reading database, commits elsewhere normally wait for the copy. The floor is the session's last commit whose wait
- *   ended without proof, or the time at which this became the reading database.
+ * - A commit elsewhere is normally acknowledged only once the reading database has it, but that wait can give up. So in the
+ *   reading database, the floor is the session's last commit that was acknowledged without having been seen there. It is at least
+ *   the time at which this became the reading database.
  * - Elsewhere, a session that has a tenant and allows old rows needs only its own commits in other databases.
  * - Otherwise the copy must be newer than the transaction. A transaction that has left a database without all tenants
  *   (`isForwarded`) may read even its own region's tenants from this copy. Under READ COMMITTED, the copy must then be newer than
@@ -173,16 +206,21 @@ function statementFacts(session: RoutedSession, subject: Subject, sinceMs: numbe
   const isQuery = session.client.reader.type === CLIENT.query
   return {
     isQuery,
+    // The rows of a portal or a cursor are fetched later, perhaps under other settings.
     isReadLater: !isQuery || analyzed.analysis.opensCursor !== undefined,
     isAtomic,
     isRejected: isRejected(session, statement),
+    // The text has ROLLBACK TO. The next two say whether it has further work after that, or after its COMMIT or ROLLBACK.
     rewinds,
     worksAfterRewind,
     worksAfterEnd: afterEnd === 'work',
+    // Set if the text only takes or releases advisory locks.
     lock: session.locks.statement,
+    // `holdMs` is the longest wait. A statement is overdue after that time, or sooner if an owner is known to be down.
     hasWaitedFully: nowMs - sinceMs > session.upstream.options.holdMs,
     isOverdue: () => view !== undefined && isOverdue(session, view, sinceMs),
     onlyEnds: () => session.watch.ending() !== undefined && afterEnd !== 'work',
+    // A local table is one that is not replicated.
     usesLocalTable: () => analyzed.analysis.localNames?.some((name) => localTables.has(asBytes(name))) === true,
   }
 }

@@ -4,8 +4,8 @@
 // finds the row. The statement finds no row only if the databases that lacked it own all tenants between them.
 // `pending-statement.ts` calls `next` each time a look-up has failed.
 //
-// The proxy first tries `probes.ts`, which asks all owners at once on its own connections. This search runs with the session's
-// settings, so it also serves what those cannot, such as tables with row-level security.
+// The proxy first tries to ask all owners at once, on its own connections. This search runs with the session's settings, so it
+// also works where those connections cannot answer, such as tables with row-level security.
 
 import { holds, union } from '@meridian/postgres'
 import type { Owned } from '@meridian/postgres/routing'
@@ -17,6 +17,7 @@ import type { Found } from './owners.ts'
 
 /** The search for the rows of one statement. It goes on when the transaction is rolled back and run again at the next owner. */
 export class OwnerSearch {
+  /** The look-ups of the statement that is being searched for, joined. They identify the search. */
   #lookUps = ''
   /** The ranges that each database owned when it lacked the rows, by its address. */
   readonly #lacking = new Map<string, readonly KeyRange[]>()
@@ -35,19 +36,22 @@ export class OwnerSearch {
     seesAllRows: boolean,
   ): Owned | 'moving' {
     const { destinations, server, upstream } = session
-    // The search applies only if the statement names nothing but rows that this database lacks.
+    // The search applies only if the statement names nothing but rows that this database lacks. `named` has the tenants that it
+    // names directly and its look-ups, and `found` the tenant that each look-up has returned.
     if (named.tenants.length > 0 || named.lookUps.some((sql) => found.get(sql) !== undefined))
       return { owner: 'missing' }
     const lookUps = named.lookUps.join('\0')
     if (lookUps !== this.#lookUps) this.#lacking.clear()
     this.#lookUps = lookUps
+    // If rows may be hidden, this database counts as asked, but rules no range out.
     this.#lacking.set(
       server.address,
       seesAllRows ? destinations.watch(server.address, upstream.options.login).owned : [],
     )
     const next = destinations.owners.find(({ address }) => !this.#lacking.has(address))
     if (next !== undefined) return { owner: 'elsewhere', key: next.key }
-    // A new row whose parent does not exist yet may belong to a tenant that this database must not store.
+    // `isInserted` marks a key that the statement inserts, as a reference to a parent row. If that parent does not exist yet, the
+    // new row may belong to a tenant that this database must not store.
     if (!seesAllRows || pins.some(({ isInserted }) => isInserted)) return { owner: 'missing' }
     return holds(union([...this.#lacking.values()].flat()), ALL_KEYS) ? { owner: 'here' } : 'moving'
   }

@@ -20,6 +20,7 @@ import { isUtf8 } from './catalog.ts'
 /** A statement that needs more look-ups is treated as if it could touch any tenant. */
 const LOOK_UPS_MAX = 1_000
 
+/** The range of all tenants. An empty bound means no bound. */
 export const ALL_KEYS: KeyRange = { start: EMPTY_KEY, end: EMPTY_KEY }
 
 /** The tenant that each look-up has found. Undefined: it has found no row. */
@@ -46,17 +47,22 @@ export function ownerOf(named: Named | undefined, found: Found, address: string,
     // A string means that the tenant has no owner now. That counts as `elsewhere`: the session is routed by its key, and
     // waits.
     const there = typeof route === 'string' ? '' : route.clientAddress
-    // All tenants must have the same owner. `frozen` means that this database is the owner, but cannot serve one of them now.
+    // All tenants must have the same owner. `frozen` means that this database is the owner, but cannot serve one of them now: the
+    // map shows a pause, or no recent poll has found the tenant's shard open (`openLease`).
     if (there !== (only ??= there)) return { owner: 'unknown' }
     if (typeof route === 'string' || there !== address) place = { owner: 'elsewhere', key }
     else if (route.frozen === true || destinations.openLease(route, key) === undefined) place = { owner: 'frozen', key }
   }
-  // An undefined tenant comes from a look-up that has found no row.
+  // An undefined tenant comes from a look-up that has found no row. If the other tenants are frozen or elsewhere, no owner is
+  // named, because the missing row may have another.
   if (!tenants.includes(undefined)) return place
   return { owner: place.owner === 'here' ? 'missing' : 'unknown' }
 }
 
-/** Whether a statement names a row by a value that can pass to another tenant, so that no earlier look-up may stand for it. */
+/**
+ * Whether a statement names a row by a value that can pass to another tenant's row, as a slug can and a generated id cannot. The
+ * result of an earlier look-up may then be outdated.
+ */
 export const hasReusableKey = ({ pins }: StatementAnalysis): boolean => pins.some(({ key }) => key?.isReusable === true)
 
 /**
@@ -81,6 +87,8 @@ export function hasBindArrived(
   reader: MessageReader,
   { pins, targetPins, bySettings, probePlan }: StatementAnalysis,
 ): boolean {
+  // Besides `pins`, parameters can matter in three ways: they may limit only the written or locked rows (`targetPins`), name
+  // tenants together with settings (`bySettings`), or go into queries that search for the statement's tenants (`probePlan`).
   const mayNameTenant = pins.length > 0 || (targetPins ?? bySettings ?? probePlan) !== undefined
   return reader.type !== CLIENT.bind || !mayNameTenant || startOfBind(reader) !== undefined
 }
@@ -95,7 +103,10 @@ export function parametersOf({ client: { reader }, server }: RoutedSession, { ty
 export const namesOnly = (named: Named | undefined, key: Key, destinations: Destinations): boolean =>
   named?.lookUps.length === 0 && named.tenants.every((tenant) => destinations.keyOf(tenant) === key)
 
-/** Encodes look-up queries as an array of hex strings, the parameter of `COPY_LEASE.lookUpSql`. */
+/**
+ * Encodes look-up queries as an array of hex strings, the parameter of `COPY_LEASE.lookUpSql`. That statement runs each query,
+ * and returns its result in hex, or NULL if it has none or fails.
+ */
 export const lookUpList = (lookUps: readonly string[]): string =>
   `{${lookUps.map((sql) => Buffer.from(sql).toString('hex')).join(',')}}`
 

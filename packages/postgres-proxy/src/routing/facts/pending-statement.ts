@@ -4,7 +4,8 @@
 // A statement names a tenant directly (`WHERE tenant = $1`), or by a row's key (`WHERE id = $1`), which needs a look-up: a
 // query for that row's tenant. Probes are queries with the statement's own conditions, which find the tenants that it can
 // reach. Obstacles are session state that cannot move, such as temporary tables. The home is the database that owns the global
-// tables.
+// tables. A part is the analysis of a whole statement, or of only its write or its read, which are routed separately if it writes
+// one tenant and reads all. Pins are a part's conditions that name tenants or keys.
 
 import { systemClock } from '@meridian/loop'
 import type { Ask, Facts, Owned, ProbeExtent } from '@meridian/postgres/routing'
@@ -31,13 +32,18 @@ export class PendingStatement {
   readonly sinceMs: number = systemClock.nowMs()
   readonly #router: RouterView
   #named: Named | undefined
+  /** The tenant that each look-up has returned. */
   #found: Found | undefined
   /** The database's copy of other owners' tenants had every earlier commit when `#found` was looked up. */
   #isFoundLatest = false
+  /** Which rows the look-ups can see: `all`, `some` under row-level security, or `none` for lack of a privilege. */
   #visibleRows: Facts['answers']['visibleRows']
+  /** The results of probes in this database only (`local`), and at the other owners too (`remote`). */
   #probed: Partial<Record<ProbeExtent, Probed>> | undefined
   #obstacles: readonly string[] | undefined
+  /** The features that databases do not share, such as advisory locks, whose use the database has not ruled out. */
   #confirmedUses: readonly PerDatabase[] | undefined
+  /** The statement is DDL that changes only temporary relations. */
   #isShadowed: boolean | undefined
   #isHomeCurrent = false
 
@@ -50,7 +56,7 @@ export class PendingStatement {
     return this.#named
   }
 
-  /** Returns what must hold before the client gets a result that relies on these probes. */
+  /** Returns the check that repeats these probes, if one must pass before the client gets the statement's result. */
   confirmationOf(extent: ProbeExtent): Confirmation | undefined {
     return this.#probed?.[extent]?.confirmation
   }
@@ -81,6 +87,7 @@ export class PendingStatement {
         tenancy.current !== undefined && namesOnly(this.#name(subject, part), tenancy.current, destinations),
       ownerOf: (part) => ownerOf(this.#name(subject, part), this.#foundFor(part), server.address, destinations),
       visibleRows: this.#visibleRows,
+      // The caller fills this in from `searchNextOwner`, if `route` asks for it.
       nextOwner: undefined,
       probed: (extent) => {
         const probed = this.#probed?.[extent]
@@ -89,6 +96,7 @@ export class PendingStatement {
       obstacles: this.#obstacles,
       confirmedUses: this.#confirmedUses,
       isShadowed: this.#isShadowed,
+      // Whether the session takes advisory locks on its own connection, and not at the home.
       keepsOwnLocks: session.locks.keepsOwnLocks,
     }
   }
@@ -106,18 +114,23 @@ export class PendingStatement {
     const { session, settings, transaction } = router
     const { possibleUses = [], shadowedSql = '' } = analyzed.analysis
     switch (question.reason) {
+      // The isolation level, and Meridian's settings for reads.
       case 'settings':
         return ask(router, SETTINGS_SQL, [], ([row = []]) => settings.note(row))
+      // The application's settings that may name the tenant, as under row-level security.
       case 'setting-values': {
         const queries = this.#narrow(subject)
         return askValues(router, Array.isArray(queries) ? queries : [])
       }
+      // The settings that decide where an advisory lock is taken.
       case 'lock-settings':
-        // The query takes the snapshot of an open transaction.
+        // The query takes the snapshot of an open transaction, so record how recent the database's copy (`view`) is now.
         if (facts.transaction.isOpen && subject.checksRows && view !== undefined) transaction.useSnapshot(view)
         return session.locks.askSettings()
       case 'obstacles':
         return ask(router, OBSTACLES_SQL, [], (rows) => void (this.#obstacles = obstaclesOf(rows, session.watch)))
+      // Does the statement really use a feature that databases do not share? Each suspected use comes with a query, `unless`,
+      // which rules it out by returning a row.
       case 'possible-uses':
         return lookUp(
           router,
@@ -131,7 +144,8 @@ export class PendingStatement {
         return lookUp(router, [shadowedSql], ([result]) => void (this.#isShadowed = result !== undefined))
       case 'keys':
         return this.#lookUpKeys(facts.database)
-      // Could a privilege or a row-level security policy have hidden a row from the look-ups?
+      // Could a privilege or a row-level security policy have hidden a row from the look-ups? `mayHideSql` fails, and so has no
+      // result, without the privilege. Otherwise it returns whether a policy applies.
       case 'visible-rows':
         return lookUp(
           router,
@@ -144,6 +158,7 @@ export class PendingStatement {
         return askProbes(router, subject, question, facts, (probed) => {
           this.#probed = { ...this.#probed, [question.extent]: probed }
         })
+      // The caller answers this question at once with `searchNextOwner`. It gets here only if `route` ignores that answer.
       case 'next-owner':
         throw new Error('the next owner was asked for twice')
     }
@@ -160,6 +175,7 @@ export class PendingStatement {
     return { kind: 'wait', until }
   }
 
+  /** Runs the look-ups. If the database's copy is recent enough, the transaction keeps the results for its later statements. */
   #lookUpKeys(database: Facts['database']): Admission {
     const [lookUps, isCurrent] = [this.#named?.lookUps ?? [], database.isCurrent()]
     return lookUp(this.#router, lookUps, (tenants) => {
@@ -172,6 +188,7 @@ export class PendingStatement {
   /** Returns the analysis under the session's settings, or the queries for the settings that are not known. */
   #narrow({ analyzed }: Subject): ReturnType<RouterView['values']['apply']> {
     const { session, values } = this.#router
+    // The fingerprint changes with the schema. A new one discards the cached values, because the policies may have changed.
     const fingerprint = session.destinations.copyAt(session.server.address)?.fingerprint(systemClock.nowMs())
     return values.apply(analyzed, fingerprint?.text)
   }

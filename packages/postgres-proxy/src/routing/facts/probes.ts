@@ -5,7 +5,7 @@
 //
 // `pending-statement.ts` calls `askProbes` when the routing rules ask for probes. Rows can change between the probes and the
 // statement. So a result may need a confirmation: the proxy repeats the probes on another connection, and withholds the result
-// until then (see `routing/result-gate.ts`).
+// until they have shown that this database owns all tenants that the statement can reach.
 
 import { LinkedAbort, systemClock } from '@meridian/loop'
 import { COPY_LEASE, holds, union } from '@meridian/postgres'
@@ -45,7 +45,10 @@ type Question = Extract<Ask, { reason: 'probes' }>
 /** Some owner cannot answer a probe at the moment. */
 class Unanswered extends Error {}
 
-/** Makes a statement wait for its probes. If an owner cannot be asked, the wait ends without a result, and later with an error. */
+/**
+ * Makes a statement wait for its probes. If an owner cannot be asked, the wait ends without a result, so that the statement asks
+ * again. Once it has waited too long (`isOverdue`), it is refused.
+ */
 export function askProbes(
   router: RouterView,
   { statement, analyzed }: Subject,
@@ -54,12 +57,14 @@ export function askProbes(
   onResult: (probed: Probed) => void,
 ): Admission {
   const { session } = router
+  // Copy the values, because the client's next message may overwrite their buffer.
   const parameters = parametersOf(session, statement).map((each) => ({
     ...each,
     value: each.value && Buffer.from(each.value),
   }))
   const until = async (signal: AbortSignal): Promise<void> => {
     try {
+      // `part` is the analysis of what needs the probes: the whole statement, or only its write or its read.
       onResult(await probe(router, { ...analyzed, analysis: asked.part }, parameters, asked, signal))
     } catch (error) {
       if (!(error instanceof Unanswered)) throw error
@@ -84,9 +89,11 @@ export function placeOf({ server, destinations }: RoutedSession, tenants: readon
 /**
  * Runs the probes, and decides whether their result needs a confirmation. `Probing` builds the queries, and this function
  * supplies the connections: `askHere` uses the client's own session, `askAt` a connection of the proxy with the session's role,
- * and `askBeside` such a connection to the session's database.
+ * and `askBeside` such a connection to the session's database. The extent `local` asks only this database, and `remote` the other
+ * owners too. `mayGo` says whether the transaction is free to change its database.
  *
- * Only probes that have followed joins need a confirmation, and only if the statement will take a newer snapshot than they did.
+ * Only probes that have followed joins need a confirmation, and only if the statement will take a newer snapshot than they did: a
+ * commit in between could join the statement to rows of another tenant.
  */
 async function probe(
   router: RouterView,
@@ -98,6 +105,7 @@ async function probe(
   const [{ session, settings }, { analysis }] = [router, analyzed]
   let role: string | undefined
   const askHere = async (queries: readonly string[]): Promise<Results> => {
+    // `lookUpSql` runs a list of queries in one round trip, and returns one text for each, which `tenantIn` decodes.
     const list = lookUpList([...queries, 'select current_user'])
     const results = (await queryInSession(router, COPY_LEASE.lookUpSql, [list])).map((row) => tenantIn(row))
     role = results.pop()
@@ -135,12 +143,15 @@ async function probe(
   if (probing.isOnlyRoute) return { tenants, isOnlyRoute: true }
   const keepsSnapshot = settings.keepsSnapshot && !session.exchange.isIdle
   if (tenants === undefined || !probing.hasFollowedJoins || keepsSnapshot) return { tenants }
-  // Outside a transaction block, a write has committed before its tenants could be confirmed.
+  // Outside a transaction block, a write has committed before its tenants could be confirmed. So it may rely on the probes only
+  // if it writes nothing but tenant rows, and reads none except to write them (`hasOnlyTarget`). A row that it misses then
+  // changes nothing about the others.
   if (analysis.writes.size > 0 && session.exchange.status !== IN_TRANSACTION)
     return analysis.probePlan?.hasOnlyTarget === true && analysis.writes.size === 1 ? { tenants } : UNKNOWN
 
   const { address } = session.server
   const askBeside = (queries: readonly string[]): Promise<Results> => askAt(address, queries)
+  // The result stands if the probes find nothing new, or if a whole new search again finds only tenants of this database.
   const confirm = async (): Promise<boolean> => {
     if (await probing.isUnchanged(askBeside)) return true
     const again = probing.again({ ...databases, askHere: askBeside, canGoTo: () => false })
@@ -188,6 +199,7 @@ async function askOwners(
     }),
   )
   const nowMs = systemClock.nowMs()
+  // No owner may have changed its ranges meanwhile, or lost its time-limited right to write them, its write leases.
   if (owners.some(({ watch, version }) => String(watch.version) !== version || !watch.hasWriteLeasesAt(nowMs)))
     throw unavailable
   return results

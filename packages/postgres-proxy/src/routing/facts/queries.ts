@@ -11,7 +11,7 @@ import type { Admission } from '../admission.ts'
 import type { RouterView } from '../router-view.ts'
 import { lookUpList, tenantIn } from './owners.ts'
 
-/** Makes the statement wait for a query. */
+/** Makes the statement wait for a query. That is skipped if the transaction has failed, because the database would reject it. */
 export function ask(
   router: RouterView,
   sql: string,

@@ -16,8 +16,9 @@ export const RECEIPT: Buffer = statement(COPY_LEASE.receiptSql, [])
 const IDLE_MS = 3_000
 
 /**
- * Requests receipts for all sessions of a proxy, one round at a time. A request commits, which may be slow. So it does not use
- * the connections on which the proxy polls each database's ownership, because all sessions depend on those polls.
+ * Requests receipts for all sessions of a proxy, one round at a time. A round asks every owner but the copy's own database. A
+ * request commits, which may be slow. So it does not use the connections on which the proxy polls each database's ownership,
+ * because all sessions depend on those polls.
  */
 export class Receipts {
   readonly #destinations: Destinations
@@ -62,6 +63,7 @@ export class Receipts {
       ),
     )
     const lsns = new Map(results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : [])))
+    // Once a poll of the copy shows all these LSNs as applied, the copy counts as having every commit from before `atMs`.
     destinations.copyAt(copyAddress)?.expect({ atMs, lsns })
   }
 

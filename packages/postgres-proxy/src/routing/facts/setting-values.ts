@@ -15,7 +15,10 @@ const VALUES_MAX = 1_000
  * them.
  */
 export class SettingValues {
-  /** The response to each query of `settingQueries`. It is undefined if the policy does not apply. */
+  /**
+   * The response to each query that `apply` has returned, by its SQL. It is undefined if the query gave no row, as when the
+   * policy does not apply to the role.
+   */
   readonly answers: Map<string, string | undefined> = new Map()
   /** The transaction has changed a setting, so its end or a rollback may change that again. */
   #hasChanged = false
@@ -24,12 +27,15 @@ export class SettingValues {
   /**
    * Returns the analysis that holds in this session, or the queries that the database has to answer first.
    *
-   * @param catalogFingerprint changes with the policies
+   * @param catalogFingerprint a value that changes with the schema, and so with its policies
    */
   apply(analyzed: AnalyzedText, catalogFingerprint: string | undefined): AnalyzedText | string[] {
     const { analysis, literals } = analyzed
     const { bySettings } = analysis
     if (bySettings === undefined) return analyzed
+    // `targetPins` is set if only the rows that the statement writes or locks are limited to certain tenants. `settingQueries`
+    // read a pin's settings, and `conditions` are further queries, such as whether an unknown table is temporary. The narrower
+    // variant holds only if each of them returns a row.
     const pins = bySettings.targetPins ?? bySettings.pins
     const queries = [...new Set(pins.flatMap((pin) => settingQueries(pin, literals))), ...(bySettings.conditions ?? [])]
     if (catalogFingerprint !== undefined && catalogFingerprint !== this.#catalogFingerprint) this.answers.clear()
@@ -46,11 +52,14 @@ export class SettingValues {
 
   /** Notes a statement that goes to the database. @param analysis undefined if the statement was not analyzed */
   sent({ shape }: Statement, analysis: StatementAnalysis | undefined): void {
-    // DDL may create or drop a temporary table, and so change which relation a name in the cached queries means.
+    // DDL may create or drop a temporary table, and so change which relation a name in the cached queries means. Such a statement
+    // is tied to its database (`regional`), and is either no plain query or data change (`isAtomic`), or writes an unreplicated
+    // (`local`) table.
     const mayDefine = analysis?.regional !== undefined && (!shape.isAtomic || analysis.writes.has('local'))
     const mayChange =
       analysis === undefined || mayDefine || analysis.changesSettings === true || analysis.isUnparsed === true
     this.#hasChanged ||= mayChange
+    // After a change, any text that is not atomic may be a ROLLBACK or COMMIT that reverts it.
     if (mayChange || (this.#hasChanged && !shape.isAtomic) || this.answers.size > VALUES_MAX) this.#forget()
   }
 
@@ -59,7 +68,9 @@ export class SettingValues {
     for (const [sql, answer] of this.answers) if (answer === MISSING_RELATION) this.answers.delete(sql)
   }
 
-  /** Notes an Execute that may change a setting. The database may have been asked for values since its Bind. */
+  /**
+   * Notes an Execute that may change a setting. Its Bind has cleared the cache too, but that may have been filled again since.
+   */
   changed(): void {
     this.#hasChanged = true
     this.#forget()

@@ -13,11 +13,14 @@ export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'tran
   .join(', ')}`
 
 const UNITS_MS: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1e3, min: 60e3, h: 3_600e3, d: 86_400e3 }
+/** A loose test for a text that may set or reset one of these settings. */
 const MAY_CHANGE = /isolation|max_age|rows|regional|\b(?:reset|discard)\b/i
+/** Matches the name of one of these settings. */
 const NAMES_ONE = /isolation|meridian\.(?:max_age|rows|regional)/i
 /** Matches a call of `set_config` whose setting is a parameter or an expression. */
 const COMPUTED_NAME = /set_config"?\s*\((?!\s*'[\w.]+'\s*,)/i
 const BECOMES_SERIALIZABLE = /isolation(?:\s+level|\W{1,9}to)?\W{1,99}serializable/i
+/** Matches RESET ALL, DISCARD ALL, and any mention of `meridian.rows` that does not set it to `owned`. */
 const LEAVES_OWNED = /(?:^|;)\s*(?:reset|discard)\s+all\b|meridian\W{1,3}rows(?!(?:\W{1,9}to)?\W{1,9}owned)/i
 /** The longest text that is matched against `LEVEL`, and the longest that is searched for the names of settings. */
 const [LEVEL_CHARS_MAX, SEARCHED_CHARS_MAX] = [256, 16 * 1024]
@@ -50,7 +53,8 @@ export const settingChangesIn = (sql: string): SettingChanges => ({
 /** Whether a statement may change a setting of {@link SETTINGS_SQL}. */
 function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], changesSettings: boolean): boolean {
   if (sql.length > SEARCHED_CHARS_MAX) return !isAtomic || changesSettings || sql.includes('set_config')
-  // An atomic text is a single query or data change. Any other may contain SET, RESET or BEGIN.
+  // An atomic text is a single query or data change. Any other may contain SET, RESET or BEGIN, or a CALL or DO (`hasProcedure`)
+  // whose code the analyzer has found to change some setting.
   if (!isAtomic) return MAY_CHANGE.test(sql) || COMPUTED_NAME.test(sql) || (hasProcedure && changesSettings)
   // Without `set_config` in the text, only a called function can change a setting, which the analyzer reports.
   return sql.includes('set_config') ? NAMES_ONE.test(sql) || COMPUTED_NAME.test(sql) : changesSettings
@@ -64,6 +68,7 @@ export class ReadSettings {
   isKnown = false
   /** Undefined if the setting is invalid. */
   maxAgeMs: number | undefined = COPY_LEASE.ageMs
+  /** `meridian.rows` is `owned`. */
   keepsToOwned = false
   regional: readonly PerDatabase[] = []
   #isolation = 'read committed'
@@ -72,6 +77,7 @@ export class ReadSettings {
   /** The end of the transaction may change the settings again. */
   #mayRevert = false
 
+  /** The session accepts an older copy than the default, `COPY_LEASE.ageMs`. */
   get allowsOld(): boolean {
     return typeof this.maxAgeMs === 'number' && this.maxAgeMs > COPY_LEASE.ageMs
   }
@@ -95,6 +101,7 @@ export class ReadSettings {
     const words = regional.toLowerCase().split(/[\s,]+/)
     this.regional = PER_DATABASE_USES.filter((use) => this.keepsToOwned || words.includes(use))
     this.#isolation = isolation
+    // If the transaction has chosen a level, the database has reported that one, which ends with the transaction.
     this.#mayRevert ||= this.#level !== undefined
     this.#level = undefined
   }
@@ -104,6 +111,8 @@ export class ReadSettings {
    * `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT ...`.
    */
   during({ sql = '', shape, scanned }: Statement): { isSerializable: boolean; keepsToOwned: boolean } {
+    // `scanned` is what a worker thread has found in a long text. `afterEnd === 'work'` means that the text goes on after a
+    // COMMIT or ROLLBACK, which may have reverted a setting.
     const changes = shape.isAtomic ? undefined : (scanned?.settingChanges ?? settingChangesIn(sql))
     return {
       isSerializable: this.isSerializable || changes?.becomesSerializable === true,
@@ -119,6 +128,7 @@ export class ReadSettings {
    */
   sent({ sql, shape }: Statement, changesSettings = false): void {
     if (sql === undefined) return
+    // A ROLLBACK TO (`rewinds`) or the end of the transaction (`afterEnd`) may revert an earlier change.
     const isUndone = this.#mayRevert && (shape.rewinds || shape.afterEnd !== undefined)
     if (!isUndone && !mayChange(sql, shape, changesSettings)) return
     const level = sql.length > LEVEL_CHARS_MAX ? undefined : LEVEL.exec(sql)?.[1]?.toLowerCase()

@@ -27,19 +27,24 @@ export class SqlPrepared {
   readonly #texts = new Map<string, (string | undefined)[]>()
   /** For each name whose DEALLOCATE is under way, how many of its texts to forget if that succeeds. */
   readonly #dropping = new Map<string, number>()
-  /** The last text that exceeded the limits, and may lock or notify. It stands for every name whose text is not known. */
+  /**
+   * The last text that exceeded the limits, and may lock or notify. It is analyzed in place of every text that is not known, so
+   * that such an EXECUTE is still routed to the database in which all regions share their locks and notifications.
+   */
   #overflowText: string | undefined
   #isDroppingOverflow = false
-  /** The last result of `expand`, which keeps the scan of a long expansion. */
+  /** The last result of `expand`. If the same text is expanded again, the worker thread's result is taken from here. */
   #expanded: Statement | undefined
 
   /** Notes the PREPARE and DEALLOCATE commands in a statement that goes to the database. */
   sent({ sql = '', scanned, shape: { isAtomic, deallocates } }: Statement): void {
     if (isAtomic) return
+    // `deallocates` is true if the text drops all prepared statements, and otherwise the name of the one that it drops, if any.
     this.#isDroppingOverflow ||= deallocates === true
     for (const name of deallocates === true ? this.#texts.keys() : deallocates === undefined ? [] : [deallocates])
       if (this.#texts.has(name)) this.#dropping.set(name, this.#texts.get(name)?.length ?? 0)
     const names = scanned?.prepares ?? namesAfter('prepare', sql)
+    // Both tests search the text for words that may mean a lock, LISTEN or NOTIFY.
     const mayNeedHome = names.length > 0 && (scanned?.hasWordOfHome ?? MAY_NEED_HOME.test(sql))
     for (const name of names) this.#add(name, sql, mayNeedHome)
   }
@@ -66,6 +71,7 @@ export class SqlPrepared {
    */
   expand(statement: Statement, reader?: MessageReader): Statement {
     if (this.#texts.size === 0) return statement
+    // A Bind of a name from SQL's PREPARE has no text, so an equivalent EXECUTE stands in.
     const { sql = reader && this.#executeOf(reader), shape, scanned } = statement
     if (shape.isAtomic || sql === undefined) return statement
     const textsOf = (name: string): string[] | string => {
@@ -94,6 +100,7 @@ export class SqlPrepared {
   /** Stores a text under a name, within the limits. @param mayNeedHome the text may lock or notify, so it must not be lost */
   #add(name: string, sql: string, mayNeedHome: boolean): void {
     const texts = this.#texts.get(name) ?? []
+    // Texts that a pending DEALLOCATE will remove do not count as duplicates.
     const remaining = texts.slice(this.#dropping.get(name))
     if (remaining.includes(sql)) return
     if (this.#texts.size < NAMES_MAX) this.#texts.set(name, texts)

@@ -16,7 +16,9 @@ import { OwnerSearch } from './owner-search.ts'
 const FOUND_MAX = 1_000
 
 export class TransactionRecord {
-  /** How often the transaction has changed its database. */
+  /**
+   * How often the transaction has changed its database. Routing limits this, so that no transaction goes back and forth forever.
+   */
   hops = 0
   /** What ties the transaction to its region, such as `uses NOTIFY`. */
   regional: string | undefined
@@ -24,23 +26,24 @@ export class TransactionRecord {
   hasLocked = false
   /** No statement so far may have changed or locked anything. */
   onlyReads = true
-  /** No statement so far can make the database refuse a row, and so send the transaction to another. */
+  /** No statement so far can write a row that this database does not own, which would force a replay in another. */
   isAcceptedHere = true
   /** A statement may have changed rows in this database, also in WITH or in a function, which no command tag shows. */
   mayHaveWritten = false
   /** The state of the database's copy of other tenants when the transaction may have taken its first snapshot. */
   snapshot: { readonly view: CopyView; readonly atMs: number } | undefined
-  /** A statement of the client has used the snapshot, or the proxy has renewed the snapshot. */
+  /** The transaction may not restart for a newer snapshot: the client has used this one, or it has restarted once already. */
   isSnapshotFinal = false
   /** When the transaction began to use its first database. */
   sinceMs = -Infinity
   /** When the client's last statement arrived. A replay keeps this time. */
   arrivedAtMs: number | undefined
-  /** The proxy has replayed the transaction at the home for a global write, before its database could ask for that. */
+  /**
+   * The proxy has replayed the transaction at the home for a global write, without waiting for its database to refuse that write.
+   */
   wasSentHome = false
   /**
-   * The transaction has left a database that lacks some tenants, whether for a copy of all tenants, for a tenant's owner, or for
-   * its session's database. The manual calls only the first of these forwarding.
+   * The transaction has left a database that lacks some tenants, whatever database it went to.
    */
   isForwarded = false
   portals: OpenPortals | undefined
@@ -63,6 +66,7 @@ export class TransactionRecord {
     if (!isReplaying || this.arrivedAtMs === undefined) this.arrivedAtMs = sinceMs
     if (this.#address === server.address) return false
     if (this.#address === undefined) this.sinceMs = sinceMs
+    // Following a tenant that the client has named is no hop. `isVisiting`: the proxy has led the transaction away from it.
     else if (tenancy.current === undefined || tenancy.isVisiting) this.hops++
     this.#address = server.address
     this.hasLocked = this.mayHaveWritten = false
@@ -87,6 +91,7 @@ export class TransactionRecord {
 
   /** Notes a statement that the database will run. */
   noteRuns({ shape }: Statement, analysis: StatementAnalysis, view: CopyView): void {
+    // A query or data change (`isAtomic`) takes the snapshot, and so does any other text that uses a tenant table.
     if (shape.isAtomic || analysis.reach !== 'none') this.useSnapshot(view)
     this.regional ??= analysis.regional
     this.mayHaveWritten ||= analysis.writes.has('tenant')

@@ -9,14 +9,14 @@ import { COPY_LEASE } from '@meridian/postgres'
 import type { CommitProgress } from '@meridian/postgres'
 import type { Ask } from './copy-watch.ts'
 
-/** The least time between two questions, ms: for a statement that has arrived since the last one, and for one that waits. */
+/** The least time between two queries, ms: if a statement has arrived since the last query, and if one is still waiting. */
 const ASK_EVERY_MS = { arrived: 10, waiting: 50 }
 const UNSETTLED_MAX = 256
 
 /**
  * Whether the commits that were on disk at the `earlier` answer are visible at the `latest`. The proxy lacks the privilege to
  * tell a commit that waits for the standby from an open transaction. So it accepts either of two proofs: the standby has
- * confirmed the earlier LSN, or all transactions that were writing then have ended.
+ * confirmed the earlier LSN, or all transactions that were writing then have ended. Without a synchronous standby, it needs none.
  */
 const isSettled = (earlier: CommitProgress, latest: CommitProgress): boolean =>
   !latest.isSynchronous ||
@@ -26,6 +26,7 @@ const isSettled = (earlier: CommitProgress, latest: CommitProgress): boolean =>
 /** Finds out up to which time the commits of one database are visible to its own sessions. */
 export class VisibleCommits {
   readonly #ask: Ask
+  /** Earlier answers whose commits are not yet known to be visible, oldest first. */
   #unsettled: readonly { readonly atMs: number; readonly progress: CommitProgress }[] = []
   #visibleAtMs = -Infinity
   #askedAtMs = -Infinity
