@@ -21,6 +21,7 @@ const ONE_STATEMENT = /^(?:Q|P?D?BD?EH?S)$/
  */
 export function mayBePipelined(session: RoutedSession, areEarlierAccepted: boolean): boolean {
   const { destinations, server, client, watch } = session
+  // `copyAt` has what the proxy's polls show of this database. One that owns all tenants has no write to refuse.
   if (destinations.copyAt(server.address)?.ownsAll === true) return true
   if (!areEarlierAccepted) return false
   // A single statement gets its database before it runs. In a longer transaction, a later one may need another.
@@ -28,9 +29,12 @@ export function mayBePipelined(session: RoutedSession, areEarlierAccepted: boole
   if (!ONE_STATEMENT.test(typesOf(batch))) return false
   // `statementOf` gives nothing for a Bind of the unnamed statement, so the last result is then that of the Parse before it.
   const statement = batch.flatMap((whole) => watch.statementOf(whole) ?? []).at(-1)
+  // `isAtomic` means that the text is a single query or data change, which cannot commit a part of its work.
   const analyzed = statement?.shape.isAtomic === true ? destinations.catalog.analyze(statement, server) : undefined
   if (statement === undefined || analyzed === undefined) return false
   const bind = batch.find(([type]) => type === CLIENT.bind)
   const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
+  // `namedBy` finds the tenants in the statement's literals and bound parameters. The statement passes if it only reads, or if
+  // it writes only those tenants and this database owns them.
   return isAcceptedHere(session, analyzed.analysis, namedBy(analyzed, bound))
 }

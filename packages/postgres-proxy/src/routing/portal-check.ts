@@ -24,6 +24,7 @@ const SETTING_CHANGED: Admission = { kind: 'refuse', error: refusalError(refusal
 
 /** Returns the portal of the current Bind or Execute, whose beginning has arrived. */
 export function currentPortal({ client: { reader } }: RoutedSession): string {
+  // Both messages begin with the portal's name, so a zero byte stands for the unnamed portal.
   if (reader.firstByte() === 0) return ''
   const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
   return start === undefined ? '' : portalName(start).slice(0, NAME_BYTES)
@@ -37,29 +38,40 @@ export function currentPortal({ client: { reader } }: RoutedSession): string {
 export function recheckPortals(router: RouterView, due: Reliance[] | 'unknowable' | undefined): Admission {
   if (due === undefined || due.length === 0) return RUN
   const { destinations, server, exchange, hasFailed } = router.session
-  // Earlier responses may end the transaction.
+  // Earlier responses may end the transaction, so the check waits for them: `AGAIN` repeats it once they have arrived.
   if (!exchange.isAnswered) return AGAIN
+  // `view` is the proxy's last poll of this database. Without one, nothing can be proven, so the statement is refused.
   const view = destinations.copyAt(server.address)?.view
   if (due === 'unknowable' || view === undefined) return SETTING_CHANGED
+  // A failed transaction fetches no rows, so it needs no check.
   for (const reliance of hasFailed ? [] : due) {
     const analyzed = router.values.apply(reliance.analyzed, undefined)
     // An array lists the queries for values that the proxy does not know yet. The check runs again when they are answered.
     if (Array.isArray(analyzed)) return askValues(router, analyzed)
+    // `namedBy` gives the tenants that the settings name now. The empty arguments stand for no parameters, and no tenants found
+    // by row key.
     const { owner } = ownerOf(namedBy(analyzed, [], router.values.answers), NONE, server.address, destinations)
     // `frozen` means that this database owns the tenant, but has paused it, as for a move.
     if (owner !== 'here' && owner !== 'frozen') return SETTING_CHANGED
+    // `changes` counts the possible changes of settings. This cursor needs no further check until that count rises.
     reliance.checkedAt = router.transaction.portals?.changes ?? 0
   }
   return RUN
 }
 
-/** Notes a statement that goes to the database. The last argument is undefined if the statement's rows were not checked. */
+/**
+ * Records, for later checks, the cursor or portal that a statement opens, and whether the statement may change settings. The
+ * last argument is undefined if routing has not checked which rows the statement uses. It then counts as a change of settings.
+ */
 export function notePortals(
   transaction: RouterView['transaction'],
   { shape }: Statement,
   { analyzed, route, portal }: { analyzed?: AnalyzedText | undefined; route?: Route; portal?: string | undefined } = {},
 ): void {
+  // `reliesOnSettings` is set if only the present values of settings let the statement run here. It is the analysis under those
+  // values.
   const narrowed = analyzed && route?.reliesOnSettings && { ...analyzed, analysis: route.reliesOnSettings }
+  // `openPortals` creates the transaction's record, which is needed only from the first portal or such statement on.
   const portals = (narrowed ?? portal) === undefined ? transaction.portals : transaction.openPortals()
   // ROLLBACK TO may restore earlier values of settings.
   if (shape.rewinds) portals?.noteChange()

@@ -31,6 +31,7 @@ export class RemoteWrite {
    * rows.
    */
   note(analysis: StatementAnalysis | undefined): boolean {
+    // `isOpaque`: the statement may do more than its text shows, as through a function. COMMIT PREPARED may commit any write.
     const mayWrite =
       analysis === undefined || analysis.isOpaque || analysis.writes.has('tenant') || analysis.commitsPrepared === true
     this.#mayHaveWritten ||= mayWrite
@@ -44,13 +45,21 @@ export class RemoteWrite {
    */
   noteNamed(session: RoutedSession, prepared: Statement): void {
     const { destinations, server, upstream } = session
+    // `isOn` says whether the proxy's checks of reads are switched on in this database. It is undefined before the first poll.
     const isOn = destinations.copyAt(server.address)?.view?.isOn
     if (this.#mayHaveWritten || prepared.shape.isBegin || isOn === false) return
+    // `isSettled` means that the session is in its tenant's database. The call is made for its side effect: it starts to load
+    // the schema, which the analysis needs, if the proxy's copy is outdated.
     if (isOn === true && upstream.isSettled) isCatalogFresh(session)
     this.note(destinations.catalog.analyze(prepared, server)?.analysis)
   }
 
-  /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
+  /**
+   * Notes each response of the database. A transaction has committed if its tag is COMMIT, or if the database becomes idle
+   * without an error or a rollback.
+   *
+   * @param detail the response's command tag, SQLSTATE or transaction status
+   */
   noteResponse(type: number, detail: string): void {
     if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.commandComplete) {
@@ -72,19 +81,30 @@ export class RemoteWrite {
     if (!this.#mayHaveWritten || !this.mayWait(session)) return false
     const { destinations, server } = session
     const view = destinations.copyAt(destinations.reading.address ?? server.address)?.view
+    // `absent` means that the reading database does not replicate all tenants, so its copy will not become complete.
     return view?.isOn === true && view.state !== 'absent'
   }
 
-  /** Whether the transaction may write both a tenant and global rows, so that its commit may wait for the owner of those. */
+  /**
+   * Whether the transaction may write both a tenant and global rows (those of no tenant). Its commit may then wait for the
+   * database that owns the global rows.
+   */
   get mayBeMixed(): boolean {
     return this.#mayHaveWritten && this.#writesGlobal
   }
 
-  /** Returns what the last responses of an ended transaction wait for. @param allowsOld the session allows old rows */
+  /**
+   * Returns the wait for the last responses of an ended transaction, if they need one.
+   *
+   * @param allowsOld the session's `meridian.max_age` lets it read an older copy than other sessions, so it waits even if no
+   *   other session reads the copy
+   */
   waitFor(session: RoutedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
     if (!this.#mayHaveWritten || !this.#hasCommitted || !isOutsideReading(session)) return undefined
     return async () => {
       const atMs = systemClock.nowMs()
+      // If the wait ends without proof that the copy has the commit, `floorMs` keeps this session from reading the copy too
+      // early.
       if (!(await awaitCopy(session, allowsOld, () => session.askReceipt()))) this.floorMs = atMs
     }
   }

@@ -28,20 +28,22 @@ export class ResultGate {
   /** Whether the database's next message, which has this type, may be handled now. */
   mayPass(type: number, { server, transaction }: RoutedSession): boolean {
     if (this.#isConfirming || this.#due.length === 0) return !this.#isConfirming
+    // A failed statement has no result to confirm.
     if (type === SERVER.error) this.#due.length = 0
     if (!RESULTS.has(type)) return true
     this.#isConfirming = true
     void Promise.all(this.#due.splice(0).map((confirm) => confirm())).then((outcomes) => {
       if (outcomes.includes(false)) {
-        // Abort the transaction by revoking its permit, its right to use its database (`session/permit.ts`). `lose` alone is not
-        // enough, because during a move even a lost permit may let responses pass. A permit does block them if the copied rows
-        // that the statement reads are no longer valid, which an era with `isOver` stands for. So the real era is cleared first,
-        // and replaced by one that is over.
+        // Abort the transaction by revoking its permit, its right to use its database. `lose` alone is not enough, because
+        // during a move even a lost permit may let responses pass. A permit always blocks them once its era is over: the period
+        // in which the database has deleted none of the replicated rows that the statement reads. So an ended era is made up
+        // here. `reads` keeps the first era that it gets, so the real one is cleared first.
         transaction.permit?.reads(undefined)
         transaction.permit?.reads({ untilMs: -Infinity, isOver: true })
         transaction.permit?.lose('the rows that lead to the tenants of a statement may have changed while it ran')
       }
       this.#isConfirming = false
+      // Wake the session, so that it handles the responses that were held back.
       server.peer.listener?.onInput()
     })
     return false

@@ -17,13 +17,15 @@ import type { Era } from './facts/copy-watch.ts'
 interface RoutedLocks {
   /** Set if the client's current statement only takes or releases advisory locks. */
   readonly statement: LockStatement | undefined
-  /** `isHolding`: the second connection holds locks now. `isInUse`: it does, or has done so in this transaction. */
+  /** The second connection holds locks now. */
   readonly isHolding: boolean
+  /** It holds locks, is busy, or has run a statement of this transaction. */
   readonly isInUse: boolean
   /** The session's reads must miss no commit from before this time, at which it got its last lock. */
   readonly floorMs: number
   /** Whether the session's own connection must run the current lock statement. Undefined until `askSettings` has found out. */
   readonly keepsOwnLocks: boolean | undefined
+  /** Makes the statement wait while the proxy reads the session's settings that decide `keepsOwnLocks`. */
   askSettings(): Admission
   /** Runs the current lock statement on the second connection. */
   runAtHome(statement: Statement): Admission
@@ -40,11 +42,15 @@ export interface RoutedSession {
   readonly client: { readonly reader: MessageReader }
   /** Reads the client's messages for their SQL texts, and for the tenant that they name. */
   readonly watch: StatementWatch
-  /** A long or costly statement is ready when a worker thread has scanned its text. */
+  /**
+   * Has worker threads scan SQL texts that are long, or too slow to parse on the main thread (`isCostly`). `isStatementReady`
+   * starts the scan, and is false until it has ended.
+   */
   readonly longTexts: { isStatementReady(statement: Statement, isCostly?: boolean): boolean; context(): ScanContext }
   readonly locks: RoutedLocks
   /** Gets the reason whenever a statement is sent to another place than its transaction's database. */
   readonly events: { onRoute(reason: string): void }
+  /** Measures the latency of the session's transactions, and is told which of them write global tables. */
   readonly meter: { writesGlobalRows(): void } | undefined
   readonly ended: { readonly signal: AbortSignal }
   /** Messages pass in both directions, and the proxy is doing nothing else. */
@@ -53,7 +59,10 @@ export interface RoutedSession {
   readonly isReplaying: boolean
   /** After an error, the database ignores statements until a ROLLBACK or a Sync. */
   readonly hasFailed: boolean
-  /** The state of the wire protocol. `status` is that of the last ReadyForQuery. */
+  /**
+   * The state of the wire protocol. `status` is that of the last ReadyForQuery. `isAnswered`: no response is outstanding.
+   * `isRunningBatch`: a statement has run since the last Sync. `isIdle`: all is answered, and no transaction runs.
+   */
   readonly exchange: Readonly<{ status: number; isAnswered: boolean; isIdle: boolean; isRunningBatch: boolean }>
   /**
    * `current` is the transaction's tenant. `isDiverted`: the transaction is routed by a key of its own, and not by that of its
@@ -62,13 +71,16 @@ export interface RoutedSession {
   readonly tenancy: Readonly<{ current: Key | undefined; isDiverted: boolean; isVisiting: boolean }> & {
     /** The session's own tenant. */
     readonly key: Key | undefined
+    /** Whether the transaction is routed to another database than the owner of this key. */
     isAwayFrom(key: Key | undefined): boolean
   }
   /** The key by which the session is routed, and whether the session has reached the database that owns the key. */
   readonly upstream: Readonly<{
     key: Key | undefined
     isSettled: boolean
+    /** Whether the session is in its proper database, `key` belongs in another, and neither is paused for a move. */
     isOwnedElsewhere(key: Key): boolean
+    /** `login` has the session's credentials, and `holdMs` limits how long a statement waits in the proxy. */
     options: Readonly<{ login: ServerLogin; holdMs: number }>
   }>
   /**
@@ -82,9 +94,16 @@ export interface RoutedSession {
     mayLeaveOut(): void
   }
   readonly transaction: {
+    /** A message of the transaction has gone to the database. */
     readonly hasSent: boolean
+    /**
+     * `table` is a global table that the transaction has written. `mayBeReplayed`: it can still leave its database after that.
+     */
     readonly globalWrite: { readonly table: string | undefined; readonly mayBeReplayed: boolean }
-    /** The transaction's right to use its database. `lose` aborts it, and `reads` makes it fail if copied rows are deleted. */
+    /**
+     * The transaction's right to use its database. `lose` aborts the transaction. `reads` ties a running statement to an era, a
+     * period in which the database deletes no replicated rows of other owners. The transaction fails if that era ends first.
+     */
     readonly permit: { reads(era: Era | undefined): void; lose(why: string): void } | undefined
   }
   /** Runs one round trip to the database under a time limit. */

@@ -19,15 +19,18 @@ export interface RouterView {
   readonly settings: Readonly<ReadSettings>
   /** The application's settings that name a tenant, as under row-level security. */
   readonly values: SettingValues
+  /** What the router has learned about the running transaction, such as whether it has written or locked rows. */
   readonly transaction: Readonly<TransactionRecord>
-  /** What the session has written, or read, in another database than the one in which its region reads. */
+  /** Tracks the session's writes in other databases than its region's, so that its later reads there do not miss them. */
   readonly write: Readonly<RemoteWrite>
+  /** Tracks its reads at a tenant's owner, so that a later read of the region's replica does not return older rows. */
   readonly ownerRead: OwnerRead
 }
 
 /** The statement that is being routed. */
 export interface Subject {
   readonly statement: Statement
+  /** The tables and tenants that the statement reads and writes, as its parsed text shows them. */
   readonly analyzed: AnalyzedText
   /** How complete and recent the database's replica of other owners' tenants is. Undefined before the first poll. */
   readonly view: CopyView | undefined

@@ -39,10 +39,14 @@ const RUNS_STATEMENTS: ReadonlySet<string> = new Set(['CALL', 'DO', 'EXPLAIN'])
 
 export class SessionRouter implements RouterView {
   readonly session: RoutedSession
+  /** The isolation level, and Meridian's own settings. */
   readonly settings: Readonly<ReadSettings> = new ReadSettings()
+  /** The values of the application's settings that name a tenant, as under row-level security. */
   readonly values: SettingValues = new SettingValues()
+  /** These two track writes and reads outside the reading database, after which a response may wait for replication. */
   readonly write: Readonly<RemoteWrite> = new RemoteWrite()
   readonly ownerRead: OwnerRead = new OwnerRead()
+  /** The texts of SQL PREPARE statements. `expand` puts them before an EXECUTE, so that it can be analyzed. */
   readonly #prepared = new SqlPrepared()
   #transaction = new TransactionRecord()
   #results = new ResultGate()
@@ -52,6 +56,7 @@ export class SessionRouter implements RouterView {
   /** The facts that were fetched for the current statement, and its last verdict. Both are dropped when it is sent. */
   #pending: PendingStatement | undefined
   #admitted: Admitted | undefined
+  /** Creates `#pending` on demand, because only some statements need facts to be fetched. */
   readonly #waiting = (): PendingStatement => (this.#pending ??= new PendingStatement(this))
 
   constructor(session: RoutedSession) {
@@ -63,8 +68,9 @@ export class SessionRouter implements RouterView {
   }
 
   /**
-   * Whether the waiting batch may be sent to its tenant's new owner during a move, without being routed there first (see
-   * `session/replay/send-ahead.ts`). That is so if it uses only the session's own tenant, or the checks of reads are off.
+   * Whether the waiting batch (the client's messages up to a Sync) may be sent to its tenant's new owner during a move, without
+   * being routed there first. That is so if it uses only the session's own tenant, or if the proxy's checks of reads are
+   * switched off (`isOn`).
    */
   get mayGoAhead(): boolean {
     const { tenancy, destinations, server, watch, upstream, client } = this.session
@@ -75,7 +81,10 @@ export class SessionRouter implements RouterView {
     const analyzed = statement && destinations.catalog.analyze(statement, server)
     if (statement === undefined || analyzed === undefined) return false
     const { analysis } = analyzed
+    // Some statements always need routing: those that use something that each database has for itself, such as advisory locks
+    // or unreplicated tables (`localNames`). The values of sequences (`ids`) are exempt.
     if (usesOf(analysis, true).some((use) => use !== 'ids') || analysis.localNames?.length) return false
+    // So do those that only the owner of the global tables can serve (`homeOnly`), or that update or delete global rows.
     if (analysis.homeOnly !== undefined || analysis.searchesGlobal === true) return false
     const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
     return namesOnly(namedBy(analyzed, bound), tenancy.current, destinations)
@@ -86,7 +95,10 @@ export class SessionRouter implements RouterView {
     return mayBePipelined(this.session, this.#transaction.isAcceptedHere)
   }
 
-  /** The Query that must be sent in place of the statement that has just been admitted, if any. */
+  /**
+   * The Query to send in place of a COPY FROM that has just been admitted, if any. It has an added WHERE clause, which fails at
+   * the first row of a tenant that the database does not own, before that row is stored.
+   */
   get guardedQuery(): Buffer | undefined {
     return this.#admitted?.guardedQuery
   }
@@ -99,11 +111,15 @@ export class SessionRouter implements RouterView {
     if (!session.longTexts.isStatementReady(statement)) return INCOMPLETE
     // The session is in the right database if its transaction has a permit (the right to use it), or one could begin now.
     const isPlaced = transaction.permit !== undefined || upstream.isSettled
+    // A statement without a tenant may read any shard, so a move of any shard must wait for this proxy (`usedAll`). A statement
+    // with a tenant may write outside the reading database, and its commit must then wait for replication (`noteNamed`).
     if (tenancy.current === undefined) destinations.unused.usedAll()
     else if (!isPlaced || server.address !== destinations.reading.address) this.write.noteNamed(session, statement)
     // A session that has yet to reach its database moves first, and asks again there.
     if (!isPlaced) return RUN
     const { admission, analyzed, checksRows } = (this.#admitted = admit(this, statement, this.#waiting))
+    // `checksRows` means that the route depends on the statement's rows, which it does not in a database that owns all tenants.
+    // Only then must the open cursors be checked: a changed setting may make them search for a tenant of another database.
     if (admission.kind !== 'run' || analyzed === undefined || checksRows !== true) return admission
     return recheckPortals(this, this.#transaction.portals?.due(analyzed.analysis))
   }
@@ -134,16 +150,23 @@ export class SessionRouter implements RouterView {
     // Any analysis counts for the statistics. The records for routing use it only if the statement's rows were checked.
     const counted = admitted?.analyzed?.analysis
     const analysis = admitted?.checksRows === true ? counted : undefined
+    // `named` has the tenants and the look-ups that were found in the statement.
     this.#transaction.noteEnded(session, analysis, pending?.named)
     if (!isRepetition) this.#transaction.noteProgress()
+    // The statement names a table or function that the proxy's schema lacks. It may be new, so no relation counts as missing
+    // any more.
     if (analysis?.hasUnknownName === true) this.values.forgetMissing()
     if (!isRefused) {
       notePortals(this.#transaction, statement, analysis && admitted)
       settings.sent(statement, analysis?.changesSettings)
       this.values.sent(statement, analysis)
       this.#prepared.sent(statement)
+      // Count a statement that runs here only because the checks of reads are switched off.
       if (admitted?.route?.isUnchecked === true) session.destinations.copyAt(session.server.address)?.countUnchecked()
     }
+    // Collect statistics for the dry run of a move. They leave out repetitions, and sessions that deal only with their own
+    // database's rows (`meridian.rows = owned`). `regional` lists what the session need not share with other regions, such as
+    // locks.
     if (!session.isReplaying && !settings.keepsToOwned) {
       if (counted === undefined) this.#counter.sample(session, this.#prepared.expand(statement), settings.regional)
       else this.#counter.count(session, counted, settings.regional)
@@ -167,6 +190,7 @@ export class SessionRouter implements RouterView {
         RUNS_STATEMENTS.has(detail) || (this.#transaction.mayHaveWritten && detail.startsWith('SELECT'))
     if (type !== SERVER.ready || !exchange.isAnswered) return
     this.#writing = []
+    // No statement is running any more, so the database may delete replicated rows without spoiling a result.
     transaction.permit?.reads(undefined)
   }
 
@@ -179,13 +203,17 @@ export class SessionRouter implements RouterView {
     if (lookUp !== undefined && others.length === 0) this.#transaction.remember(lookUp, tenant)
   }
 
-  /** Whether the response to the transaction's commit may have to wait for the reading database. */
+  /**
+   * Whether the response to the transaction's commit may have to wait: for the reading database or, if it writes both a tenant
+   * and global tables (`mayBeMixed`), for the owner of those tables.
+   */
   get mayCommitWait(): boolean {
     return this.write.mayWait(this.session) || this.write.mayBeMixed || this.ownerRead.mayWait(this.session)
   }
 
   /** Returns what the last responses of an ended transaction wait for, if it has run outside the reading database. */
   commitWait(): (() => Promise<void>) | undefined {
+    // `allowsOld` means that the session's `meridian.max_age` accepts an older copy than other sessions do.
     const { allowsOld } = this.settings
     return this.write.waitFor(this.session, allowsOld) ?? this.ownerRead.waitFor(this.session, allowsOld)
   }
@@ -203,7 +231,7 @@ export class SessionRouter implements RouterView {
     this.values.endTransaction()
   }
 
-  /** Notes a statement that runs in a database that does not own every tenant, and does the duties of its route. */
+  /** Notes a statement that runs in a database that does not own every tenant, and sets up the checks that its result needs. */
   #noteRuns(statement: Statement, analysis: StatementAnalysis, route?: Route, pending?: PendingStatement): void {
     const { destinations, server, tenancy, recorder, transaction } = this.session
     const copy = destinations.copyAt(server.address)
@@ -213,11 +241,16 @@ export class SessionRouter implements RouterView {
       const { tenants, lookUps } = pending?.named ?? {}
       this.#writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)
     }
+    // The checks of reads have one switch for sessions without a tenant, and one for those with a tenant.
     const areChecksOn = tenancy.current === undefined ? copy.view.isOn : copy.view.checksNamed === true
-    // The statement must fail if the database purges copied rows while it runs.
+    // The statement must fail if the database purges (deletes) copied rows while it runs, which ends the copy's `era`. It is
+    // exempt if it uses no tenant table (`none`), or only the session's own tenant (`named-tenant`), whose rows are no copies.
     if (analysis.reach !== 'none' && areChecksOn && route?.reason !== 'named-tenant')
       transaction.permit?.reads(copy.era)
+    // If the transaction is later rolled back and repeated in another database, this read can be skipped.
     if (route?.mayLeaveOut === true) recorder.mayLeaveOut()
+    // Probes are queries of the proxy that have found the statement's tenants. Those may change before the statement takes its
+    // snapshot, so its result is held back until the probes have been repeated.
     const confirmation = route?.reliesOnProbes && pending?.confirmationOf(route.reliesOnProbes)
     if (confirmation !== undefined) this.#results.expect(confirmation)
   }

@@ -24,7 +24,8 @@ export class StatementCounter {
   /** Counts a statement that has been analyzed for its route. */
   count(session: RoutedSession, analysis: StatementAnalysis, regional: readonly PerDatabase[]): void {
     const needs = this.#enter(session) ? (this.#block ??= new TransactionNeeds()) : new TransactionNeeds()
-    // A tenant that only the transaction has named would not lead COMMIT PREPARED to the same database.
+    // For a two-phase commit, only the session's tenant (`key`) counts, and not the transaction's (`current`). COMMIT PREPARED
+    // runs after the transaction, so the latter would not lead it to the same database.
     const tenant = analysis.perDatabase.includes('two-phase') ? session.tenancy.key : session.tenancy.current
     for (const needed of needs.next(analysis, tenant !== undefined, regional))
       session.destinations.catalog.seen.count(analysis, needed)
@@ -39,8 +40,10 @@ export class StatementCounter {
     if (!catalog.takesSample(systemClock.nowMs())) return
     // The call is made for its side effect: it starts to load the schema if the proxy's copy is missing or outdated.
     if (!hasTenant) isCatalogFresh(session)
+    // If the schema is not loaded yet, `analyzeSample` keeps the statement, and counts it later.
     const sampled = hasTenant ? catalog.analyze(statement, server) : catalog.analyzeSample(statement, server)
     if (sampled !== undefined) return this.count(session, sampled.analysis, regional)
+    // A text that is too costly for the main thread is analyzed by a worker thread, and counted apart from its transaction.
     if (!catalog.needsWorker(statement)) return
     void catalog
       .sampleInWorker(statement.sql ?? '', longTexts.context())
@@ -50,6 +53,8 @@ export class StatementCounter {
   /** Follows BEGIN and COMMIT. Returns whether the session's current statement belongs to a block that stays open. */
   #enter({ watch, exchange }: RoutedSession): boolean {
     const shape = watch.statement?.shape
+    // `afterEnd` is set if the text ends a transaction. It is `begin` if the next one starts at once, as after COMMIT AND
+    // CHAIN.
     if (shape?.afterEnd !== undefined) {
       this.#block = undefined
       this.#isInBlock = shape.afterEnd === 'begin'

@@ -24,7 +24,7 @@ const IDLE_MS = 30_000
 
 interface Thread {
   readonly worker: Worker
-  /** The catalog that the worker has. */
+  /** The catalog (the database's schema) that the worker has. It is sent again only when it changes. */
   catalogJson?: string | undefined
   idleTimer?: NodeJS.Timeout
 }
@@ -56,6 +56,7 @@ export class ScanPool {
   async scan(sql: string, context: ScanContext, signal: AbortSignal): Promise<Scan> {
     const started = Promise.withResolvers<void>()
     const job: Job = { isLarge: sql.length > LARGE_BYTES, start: started.resolve }
+    // An abort ends the wait in the queue, and `#run` then throws.
     signal.addEventListener('abort', job.start)
     this.#waiting.add(job)
     this.#startJobs()
@@ -95,6 +96,7 @@ export class ScanPool {
 
   async #run(request: ScanRequest, signal: AbortSignal): Promise<Scan> {
     signal.throwIfAborted()
+    // Take the most recently used worker, so that the others reach their idle timeout.
     const thread = [...this.#idle].at(-1) ?? this.#startThread()
     this.#idle.delete(thread)
     clearTimeout(thread.idleTimer)

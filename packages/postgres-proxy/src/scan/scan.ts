@@ -12,12 +12,14 @@ export const INLINE_BYTES_MAX: number = 16 * 1024
 
 /** Everything besides the text that the result of a scan depends on. */
 export interface ScanContext {
-  /** The argument of `parseCatalog`, or undefined while no catalog is loaded. */
+  /** The catalog, which is the database's schema as the analyzer needs it, in JSON. Undefined while none is loaded. */
   readonly catalogJson: string | undefined
   /** The settings that name the tenant, and the stored functions that may set them. */
   readonly keyNames: KeyNames
   readonly keyFunctions: KeyFunctions | undefined
+  /** The tables that are not replicated, so that each region has its own rows. */
   readonly localTables: ReadonlySet<string>
+  /** The session's `client_encoding` and `standard_conforming_strings`, which decide how the text is read. */
   readonly encoding: string | undefined
   readonly hasStandardStrings: boolean
 }
@@ -28,9 +30,11 @@ export interface Scan {
   readonly effects: SqlEffects | undefined
   /** The text's transaction control, such as BEGIN or SAVEPOINT. */
   readonly shape: SqlShape
+  /** Set if the text's first statement is COMMIT or ROLLBACK. */
   readonly ending: Ending | undefined
   /** A phrase such as `uses NOTIFY`, if the text uses something that each region's database has for itself. */
   readonly localUse: string | undefined
+  /** The text names the system catalog of types. That matters because the OIDs of types differ between databases. */
   readonly isAboutTypes: boolean
   /** The text may create session state that cannot move to another database, such as a temporary table. */
   readonly makesObstacle: boolean
@@ -40,6 +44,7 @@ export interface Scan {
   readonly prepares: readonly string[]
   /** The names in the text's EXECUTE statements. */
   readonly executes: readonly string[]
+  /** Whether the text may switch to SERIALIZABLE, or away from `meridian.rows = owned`, before its own later statements. */
   readonly settingChanges: SettingChanges
   /** Which tables and tenants the text reads and writes. Undefined while no catalog is loaded. */
   readonly analyzed: AnalyzedText | undefined

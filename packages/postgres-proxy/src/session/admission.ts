@@ -19,6 +19,7 @@ export function admissionOf(session: SessionContext, statement: Statement | unde
   const { locks, router, longTexts } = session
   if (statement === undefined) return locks.admitExecute() ?? router.admitExecute()
   if (!longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
+  // The locks may make the statement wait, for example until this database has the commits of a lock's previous holder.
   const ofLocks = locks.prepare(statement)
   return ofLocks.kind === 'run' ? router.admit(statement) : ofLocks
 }

@@ -61,6 +61,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // The proxy refuses a statement by sending a stand-in, a message that must fail. The database's error for that is replaced by
   // the real reason.
   const ofStandIn = isError ? session.refusals.errorFor(reader) : undefined
+  // `rejectionError` does the same for a statement that was too long or too complex for the proxy to check.
   let replacement = isError ? (ofStandIn ?? rejectionError(reader)) : translated
   // A commit outside the home (the owner of the global tables) needs the proxy to pass its rows of those tables on. If that has
   // failed (`mixed-commit.ts`), the client gets the real reason instead of the database's error.
@@ -87,19 +88,21 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   const globalWrite = session.transaction.globalWrite.noteResponse(reader, detail)
   if (typeof globalWrite === 'object') submit(session, globalWrite)
   const isGlobalWrite = globalWrite !== false
+  // While the proxy aborts the transaction, `passes` lets a response through only if it cannot show stale rows.
   const isForClient =
     !clientHasIt && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
   // The phase is updated first, because a refusal is acted on only in `passing`.
   if (replay !== undefined) endReplayIfMatched(session, replay)
   else if (phase.name === 'rerouting' && !isAftermath(type, detail)) {
-    // A statement that was pipelined behind the refused one has run, so no replay is possible, and the client gets the
-    // refusal.
+    // The response is more than the aftermath of the refusal, such as ReadyForQuery or "current transaction is aborted". So a
+    // statement that was pipelined behind the refused one has run. No replay is possible, and the client gets the refusal.
     session.enter(PASSING)
   }
   const refusal = isError ? fenceRefusal(reader) : undefined
   if (refusal !== undefined) replacement = onRefusal(session, refusal, isForClient)
-  // A stand-in was counted when it was sent. An error without a detail is too long to be one of Meridian's.
+  // Count permanent refusals for `meridian status`, with the statement that has caused them (`suspect`). A stand-in was counted
+  // when it was sent. An error without a detail is too long to be one of Meridian's.
   if (isError && isForClient && ofStandIn === undefined && detail !== '') {
     const whole = replacement ?? reader.peek(reader.size)
     if (whole !== undefined) countRefusal(session, errorOf(whole), session.refusals.suspect)
@@ -127,7 +130,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // This consumes the original message. Without a destination, it is dropped.
   reader.pass(isForClient && replacement === undefined ? session.toClient : undefined)
 
-  // A replay with a different response fails once its check is over. In `refused`, `repeat` retries, or releases the error.
+  // A replay that has got a different response fails (`giveUp`) once all responses that it compares are in. In the phase
+  // `refused`, `repeat` retries the statement, or releases the error.
   if (replay !== undefined && session.phase.name === 'replaying') {
     if (session.exchange.isAnswered) replay.answered()
     if (replay.differs && !replay.isChecking) giveUp(session, replay, wasChecking)
@@ -139,8 +143,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
 /** Ends the replay if every response that the client already has has come again unchanged. */
 function endReplayIfMatched(session: SessionContext, replay: Replay): void {
   if (!replay.hasCaughtUp || replay.differs || !session.transaction.hasSent) return
-  // `kind` is a hash of the statements, or empty if there were no results to compare. `false` counts a replay that did not
-  // differ.
+  // Count a replay that did not differ (`false`), so that such transactions are not taken for ones that always do. `kind` is a
+  // hash of the statements, or empty if this replay is not counted.
   if (replay.kind !== '') session.replayStatistics.noteReplay(replay.kind, false)
   session.enter(PASSING)
 }
@@ -162,6 +166,7 @@ function onRefusal(
   // so far. A key is an encoded tenant, and `upstream.key` is the one by which the session is routed.
   const mayChangeDatabase =
     tenant !== undefined && (isGlobal || replayValue !== undefined || session.tenancy.current === undefined)
+  // `replayValue` has the ids that the database has generated for the global rows, which the replay must use again.
   if (replayValue !== undefined) session.transaction.globalWrite.noteReplayValue(replayValue)
   const refusedTenant = tenant ?? second
   const key = refusedTenant === undefined ? undefined : destinations.keyOf(refusedTenant)
@@ -170,6 +175,7 @@ function onRefusal(
   // If the routes do not explain the refusal, they may be stale. New transactions then wait until the fence is seen open
   // again.
   if (!isOwnedElsewhere && (!mayChangeDatabase || key === upstream.key)) upstream.doubt()
+  // The error has revealed the row's tenant, which may save the router a query for it.
   if (mayChangeDatabase && !isGlobal) session.router.refused(tenant)
   if (!isForClient || session.phase.name !== 'passing') return undefined
   const { reader } = session.server.peer

@@ -104,6 +104,7 @@ export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion 
     transactions: [ask, [leaveOut, AWAIT_ALL, IS_NEAR_BEHIND]],
     async isEverywhere(rows) {
       const valuesOf = (kind: string): Row => rows.find(([first]) => first === kind)?.slice(1) ?? []
+      // `awaited` is a boolean column, so true is `t`. `near is behind` is the text of a setting, so true is `true`.
       if (valuesOf('awaited')[0] !== 't') return false
       if (near === undefined || valuesOf('near is behind')[0] !== 'true') return true
       return await awaitReceipt(session, near.address, valuesOf('near receipt'))
@@ -139,6 +140,7 @@ function nearReader({ destinations, server }: SessionContext): { node: string; a
   const found = destinations.find(undefined)
   if (typeof found === 'string' || found.leader === undefined || found.clientAddress === server.address)
     return undefined
+  // `view` is the proxy's last poll of a database. It counts for as long as a replica may lag (`COPY_LEASE.ageMs`).
   const hasReceipts = (address: string): boolean => {
     const { receipts = {}, polledAtMs = -Infinity } = destinations.copyAt(address)?.view ?? {}
     return Object.keys(receipts).length > 0 && systemClock.nowMs() - polledAtMs < COPY_LEASE.ageMs
@@ -152,7 +154,8 @@ async function awaitReceipt(session: SessionContext, address: string, [node = ''
   const { destinations, upstream, ended } = session
   for (const startMs = systemClock.nowMs(); ;) {
     const { copy } = destinations.watch(address, upstream.options.login)
-    // The rows usually arrive within milliseconds. If not, the waiting sessions share their polls.
+    // `copy.next` polls the database, unless a recent poll was sent after the given time. The rows usually arrive within
+    // milliseconds, so at first each turn asks for a new poll. Later, the waiting sessions share their polls.
     const nowMs = systemClock.nowMs()
     await copy.next('reader', nowMs - startMs < COPY_EVERY_MS ? nowMs : startMs, COPY_EVERY_MS, ended.signal)
     if ((copy.view?.receipts[node] ?? 0) >= Number(lsn)) return true
@@ -168,6 +171,7 @@ async function awaitReceipt(session: SessionContext, address: string, [node = ''
  * tenant's database. Returns false if the owner is unknown or too slow.
  */
 export async function isHomeCurrent(session: SessionContext, key: Key, interruption?: AbortSignal): Promise<boolean> {
+  // Wait until the session's tenant has an owner, and is not paused for a move. `find` returns a text if `key` has no owner.
   await session.upstream.awaitRoute(session.ended.signal, interruption)
   const found = session.destinations.find(key)
   if (typeof found === 'string') return false
@@ -196,6 +200,7 @@ export async function askReceipt(session: SessionContext): Promise<Row> {
     if (more.length > 0) session.upstream.noteState(state)
     return receipt
   } catch (error) {
+    // Anything but an SQL error means that the connection is lost. The session ends once the client has the commit's response.
     if (!(error instanceof SqlError) && session.stopReason === undefined)
       session.stopAfterTransaction(
         new SqlError(SQLSTATE.connectionFailure, `the connection to the database at ${server.address} was lost`),

@@ -35,7 +35,10 @@ export interface PendingCancel {
   hasSparedBegin: boolean
 }
 
-/** Whether the client has sent a request whose outcome is still open. */
+/**
+ * Whether the client has sent a request whose outcome is still open. That includes a replay, and a statement that waits at its
+ * tenant's new owner for a move to end (`ahead`). `resumed` looks past work of the proxy, to the phase that follows it.
+ */
 export function isClientWaiting({ exchange, client, phase }: SessionContext): boolean {
   const { name } = resumed(phase)
   return !exchange.isAnswered || client.reader.unread > 0 || name === 'replaying' || name === 'ahead'
@@ -69,11 +72,13 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
     const checking = phase.name === 'replaying' && phase.replay.isChecking ? phase.replay : undefined
     // In the phase `ahead`, the statement has been sent to the tenant's new owner, and waits there for the move to end.
     const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.hasBackgroundRequest)
+    // A wait for a check of the statement, as for replication, ends at once. A hold first gets its grace time.
     session.interruptWait()
     if (isOverdue) session.interruptHold(CANCELED)
     // The request is forwarded a second time, because the first may have overtaken a statement that was only just sent.
     const forwardsDue = isOverdue ? 2 : checking === undefined ? 1 : 0
     if (isRunning && forwards < forwardsDue) {
+      // The canceled statement will make the replay differ. `refusal` is the error that the client then gets.
       if (checking !== undefined) checking.refusal ??= CANCELED
       forwards = forwardsDue
       await session.step((signal) => server.cancel(signal)).catch(() => {})
@@ -93,10 +98,12 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
 export function cancellationOf(session: SessionContext): SqlError | 'waits' | undefined {
   const { pendingCancel, phase, watch } = session
   const { type } = session.client.reader
-  // A request that is still on its way to the database could hit this message.
+  // A request that is still on its way to the database could hit this message. `canStandIn` is true for the messages that the
+  // proxy can refuse: Query, Parse, Bind and Execute.
   if (session.server.isCanceling && canStandIn(type)) return 'waits'
   if (pendingCancel === undefined || !canStandIn(type)) return undefined
   const replay = phase.name === 'replaying' ? phase.replay : undefined
+  // The client already has the responses to the messages that a replay is checking, so these must not be refused.
   if (replay?.isChecking === true) return undefined
   // An earlier statement may still fail, and one request cancels only one statement.
   if (!session.isAnswered()) return 'waits'
@@ -143,8 +150,10 @@ export async function failHeld(session: SessionContext, isBegun: boolean): Promi
   // The database will not get the client's Sync.
   if (exchange.isInBatch) await session.step((signal) => server.ask([], signal))
   exchange.restart(IDLE)
+  // The statement will not run, so a change of the session's tenant that the proxy has made for it is undone.
   session.tenancy.takeBack()
   session.tenancy.endTransaction()
   session.router.finish()
+  // After a BEGIN, the client sees a failed transaction block. Otherwise it sees an idle session.
   return { name: 'aborted', aborted: AbortedTransaction.after(CANCELED, isBlock ? FAILED : IDLE, false) }
 }

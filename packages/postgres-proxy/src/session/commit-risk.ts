@@ -27,7 +27,11 @@ export class CommitRisk {
     if (!isKept || (this.#statements?.push(statement) ?? 0) > STATEMENTS_MAX) this.#statements = undefined
   }
 
-  /** @param isInBlock the database has reported a transaction block, so the BEGIN has not failed */
+  /**
+   * Whether a change may have committed. Without any noted statement, nothing is known, so the answer is yes.
+   *
+   * @param isInBlock the database has reported a transaction block, so the BEGIN has not failed
+   */
   mayHaveCommitted(isInBlock: boolean, analyze: (statement: Statement) => StatementAnalysis | undefined): boolean {
     if (this.#isOpenBlock === undefined) return true
     if (this.#isOpenBlock && isInBlock) return false

@@ -47,6 +47,7 @@ function waitsOf(session: SessionContext): Wait[] | undefined {
 export function holdCommit(session: SessionContext): void {
   const { exchange } = session
   const { boundaries } = session.transaction
+  // All messages are answered. So a database that is not idle is either at a boundary, or still in its transaction.
   const isAtBoundary = !exchange.isIdle
   if (session.transaction.isCommitHandled || (isAtBoundary && !hasEndedAtBoundary(session))) return
   const waits = waitsOf(session)
@@ -66,6 +67,8 @@ export function holdCommit(session: SessionContext): void {
 function hasEndedAtBoundary(session: SessionContext): boolean {
   const { exchange, isBlocked } = session
   const { boundaries } = session.transaction
+  // `due` is the boundary that the last statement's text predicts: `end` for a COMMIT or ROLLBACK inside a batch, and `chain`
+  // for one that also begins the next transaction. `isLost` means that the proxy has lost track of the protocol's state.
   if ((boundaries.due !== 'end' && boundaries.due !== 'chain') || session.hasFailed || exchange.isLost) return false
   // The database's responses show that the statement was no COMMIT after all. That happens if it has skipped a Close or a Parse
   // after an error, and so keeps an older text under the prepared statement's name.
@@ -82,6 +85,7 @@ function hasEndedAtBoundary(session: SessionContext): boolean {
 async function closeBoundary(session: SessionContext, isChained: boolean): Promise<Resumed> {
   const { server } = session
   const modes = await session.step(async (signal) => {
+    // `ask` ends its queries with a Sync, and `askedStatus` is the transaction status in the resulting ReadyForQuery.
     const rows = await server.ask(isChained ? SHOW_MODES : [], signal)
     if (server.askedStatus === IDLE) return undefined
     if (!isChained) throw new Error('a transaction has outlived its end')
@@ -103,6 +107,7 @@ async function closeBoundary(session: SessionContext, isChained: boolean): Promi
  * @param requests the ids of the commits that have sent global rows to the home (`mixed-commit.ts`). Empty at the home itself
  */
 async function awaitGlobalRows(session: SessionContext, requests: readonly string[]): Promise<void> {
+  // Outside the home, `awaitHome` waits until the home has committed the rows, and reports whether all regions have them.
   for (const id of requests) if (!(await awaitHome(session, id))) warn(session, NOT_EVERYWHERE)
   if (requests.length > 0) return
   const { server } = session
@@ -118,6 +123,7 @@ async function awaitGlobalRows(session: SessionContext, requests: readonly strin
 /** Inserts a warning before the final ReadyForQuery. A driver would show a later warning with the next statement, or never. */
 function warn({ toClient }: SessionContext, warning: Buffer): void {
   const heldBack = toClient.take()
+  // The last byte of a ReadyForQuery is the transaction status, which may be any.
   const endsReady = heldBack.subarray(-READY.length, -1).equals(READY.subarray(0, -1))
   const at = heldBack.length - (endsReady ? READY.length : 0)
   toClient.add(Buffer.concat([heldBack.subarray(0, at), warning, heldBack.subarray(at)]))

@@ -61,12 +61,14 @@ export class SessionContext implements RoutedSession {
   readonly destinations: Destinations
   /** The connection to the present database, and the means to move the session to another. */
   readonly upstream: Upstream
+  /** Measures where the time of the session's transactions goes. */
   readonly meter: SessionMeter | undefined
   readonly events: ContextEvents
   /** The tenants of the session and of its transaction. */
   readonly tenancy: Tenancy
   /** Reads the client's messages for their SQL texts, and for the tenant that they name. */
   readonly watch: StatementWatch
+  /** Shared by all sessions: which kinds of transactions get different responses whenever they are replayed. */
   readonly replayStatistics: ReplayStatistics
   /** Which messages the database has not answered yet, and its transaction status. */
   readonly exchange = new Exchange()
@@ -84,11 +86,13 @@ export class SessionContext implements RoutedSession {
   readonly longTexts: LongTexts = new LongTexts(this)
   /** Asks for the LSN of a commit in another region, so that the response can wait until this region has applied it. */
   readonly receipt: EarlyReceipt = new EarlyReceipt(this)
+  /** The buffers of outgoing messages, which `Session` writes to the sockets. */
   readonly toServer = new Outbox()
   readonly toClient = new Outbox()
   readonly ended = new AbortController()
   #phase: Phase = PASSING
   #transaction = new Transaction()
+  /** Maps the OIDs of user-defined types that the client knows to those of the present database. */
   #oids = TypeOids.NONE
   #translation: Translation | undefined
   #isBlocked = false
@@ -143,6 +147,9 @@ export class SessionContext implements RoutedSession {
     return this.#phase.name === 'replaying'
   }
 
+  /**
+   * Whether the database ignores statements after an error: until a ROLLBACK in a block, or until the next Sync (`isSkipping`).
+   */
   get hasFailed(): boolean {
     return this.exchange.status === FAILED || this.exchange.isSkipping
   }
@@ -165,6 +172,7 @@ export class SessionContext implements RoutedSession {
     return this.#hasMoved
   }
 
+  /** Notes that the session has left this connection for another database, whose types may have other OIDs. */
   noteMove(left: ServerConnection): void {
     const { typeLists } = this.destinations
     this.#hasMoved = true
@@ -190,10 +198,14 @@ export class SessionContext implements RoutedSession {
     this.#isAfterError = type === SERVER.error
   }
 
+  /** The client's cancel request, until it has taken effect. */
   get pendingCancel(): PendingCancel | undefined {
     return this.#pendingCancel
   }
 
+  /**
+   * Starts a cancel request. `hasSparedBegin` will be set if it lets a BEGIN pass, and fails the statement behind that instead.
+   */
   requestCancel(): PendingCancel {
     return (this.#pendingCancel = { hasSparedBegin: false })
   }
@@ -233,7 +245,10 @@ export class SessionContext implements RoutedSession {
     this.interruptWait()
   }
 
-  /** Notes that the next response answers a Parse that the proxy has sent for this prepared statement. */
+  /**
+   * Notes that the next response answers a Parse that the proxy has sent, to prepare this statement of the client again in the
+   * present database. The client must not get that ParseComplete.
+   */
   beginPreparing(name: string): void {
     this.#preparing = name
   }
@@ -283,6 +298,7 @@ export class SessionContext implements RoutedSession {
 
   /** Whether no message is in flight in either direction. */
   get isQuiet(): boolean {
+    // In this phase, a batch is waiting at the new owner of a moving tenant, and `exchange` does not count it yet.
     if (this.#phase.name === 'ahead') return false
     return this.exchange.isAnswered && !this.client.reader.isInMessage && !this.server.peer.reader.isInMessage
   }
@@ -310,7 +326,7 @@ export class SessionContext implements RoutedSession {
 
   /**
    * Starts recording a transaction. It begins with the prelude (messages held until the tenant is known), or the current
-   * message.
+   * message. The recorder gets the Parse of the unnamed statement, because a driver may bind one that it has prepared earlier.
    */
   begin(): void {
     this.recorder.begin(this.watch.unnamed)
@@ -325,10 +341,13 @@ export class SessionContext implements RoutedSession {
     const { reader } = this.client
     this.recorder.sending(reader)
     if (this.#phase.name === 'replaying') this.#phase.replay.sent(reader.type)
+    // `known` is the proxy's copy of the session's settings and prepared statements. It is dropped if this message may change
+    // them.
     if (this.upstream.known !== undefined) checkRequest(this, reader.start())
     this.receipt.noteRequest()
     this.exchange.sent(reader.type)
     this.#transaction.noteSent()
+    // A cached result of the query for those settings and statements is outdated by any message.
     this.upstream.forgetState()
     reader.pass(out)
   }
@@ -340,6 +359,7 @@ export class SessionContext implements RoutedSession {
       this.receipt.notePreparation(whole)
       this.exchange.sent(whole.readUInt8())
       this.recorder.sent(whole)
+      // If the client closes or prepares a statement itself, the proxy need not prepare the old one in this database any more.
       forgetMissing(this, whole)
       if (this.#phase.name === 'replaying') this.#phase.replay.sent(whole.readUInt8())
       const translated = whole[0] === CLIENT.parse ? this.translation?.parse(whole) : undefined
@@ -388,8 +408,10 @@ export class SessionContext implements RoutedSession {
       this.toServer.flush(this.server.peer.socket)
       this.enter(await work())
     } catch (error) {
+      // If the proxy was aborting the transaction, `lastError` tells the client whether it may have committed.
       this.events.onEnd(abortedIn(this.#phase)?.lastError(this.exchange) ?? error)
     }
+    // A permit that was lost during the work is acted on now. `#isBlocked` makes the session offer the client's message again.
     const loss = this.#loss
     this.#isBlocked = true
     this.#loss = undefined
@@ -397,6 +419,10 @@ export class SessionContext implements RoutedSession {
     else this.events.onResume()
   }
 
+  /**
+   * Returns the phase to go on in after work of the proxy. Three phases outlast such work: a BEGIN that the proxy has answered
+   * and not sent yet (`begun`), a replay, and a failed transaction in which the proxy answers the client itself (`aborted`).
+   */
   #resumable(): Resumed {
     const phase = this.#phase
     return phase.name === 'begun' || phase.name === 'replaying' || phase.name === 'aborted' ? phase : PASSING

@@ -21,8 +21,9 @@ const CAUSE_CHARS_MAX = 300
 function causeOf({ code, message, reason }: SqlError): string {
   const texts: Readonly<Partial<Record<string, { code: string; withoutTenants?: string }>>> = REFUSALS
   const text = texts[reason ?? '']
-  // `reason` is the error's name in `REFUSALS`. A database with an older version of Meridian's functions sends none, and its
-  // message may name tenants.
+  // `reason` is the error's name in `REFUSALS`, the table of Meridian's error texts. A database with an older version of
+  // Meridian's functions sends none, and its message may name tenants. An entry has `withoutTenants` if its usual text names
+  // some.
   if (text === undefined && code === SQLSTATE.notSupported)
     return 'a database refuses it, with an error that only the application gets'
   return text?.withoutTenants ?? message.slice(PREFIX.length)
@@ -36,10 +37,11 @@ export function countRefusal(
 ): void {
   const { code, message } = error
   if (!PERMANENT.has(code) || !message.startsWith(PREFIX)) return
-  // A statement that exceeds a limit has been replaced before it was read.
+  // A statement that exceeds a limit of size or complexity has been replaced by one that fails, so its text is not known.
   const analyzed = statement && code !== SQLSTATE.limitExceeded ? catalog.analyze(statement, server) : undefined
   // The shape is the text without its literals. Its prefix, if any, is a SET LOCAL that the proxy itself has added.
   const { shape = '' } = analyzed?.analysis ?? {}
+  // `seen` has the statistics of all sessions of this proxy.
   catalog.seen.refused.note({
     text: shownText(shape.slice(replayPrefixOf(shape).length)),
     sqlstate: code,

@@ -31,6 +31,7 @@ const RECEIPT_WITHOUT_TIMEOUT = statement(
   `select receipt.* from pg_catalog.set_config('transaction_timeout', '0', true), (${COPY_LEASE.receiptSql}) receipt`,
   [],
 )
+/** Switches the timeout `$1` off for one transaction, so that the client's limits do not cancel the wait for other regions. */
 const LIFT_TIMEOUT = `select 'lifted', pg_catalog.set_config($1, '0', true)`
 
 /** Sends a session's question for a receipt together with its commit. */
@@ -66,6 +67,8 @@ export class EarlyReceipt {
     // unless it has written a global table.
     const needsNothing = server.address === destinations.reading.address && transaction.globalWrite.table === undefined
     // In the phase `ahead`, a whole batch went to a tenant's new owner at once, so its statements were not read one by one.
+    // In both cases the prediction is skipped, except for a Parse, whose statement a later batch may run. Otherwise the
+    // question may follow a committing message only if that has arrived in full.
     if (reader.type !== CLIENT.parse && (needsNothing || phase.name === 'ahead')) {
       this.#blocks.skip()
       this.#commits = false
@@ -81,8 +84,10 @@ export class EarlyReceipt {
   question(): Buffer[] {
     const session = this.#session
     const { server, tenancy, upstream, watch, destinations } = session
+    // A receipt is needed after a write of tenant rows in another region. Asking for it writes, so a read-only session cannot.
     if (!session.router.write.needsReceipt(session)) return []
     if (server.parameters.get('default_transaction_read_only') === 'on') return []
+    // `timeoutsOf` lists the timeouts of this server's version. `transaction_timeout` exists from PostgreSQL 17 on.
     const batches = [[timeoutsOf(server).includes('transaction_timeout') ? RECEIPT_WITHOUT_TIMEOUT : RECEIPT]]
     // The proxy has led this transaction away from the session's own database (`isVisiting`). The session's settings and
     // prepared statements must go back with it, and reading them now saves a round trip.
@@ -110,6 +115,7 @@ export class EarlyReceipt {
     const session = this.#session
     const { server, destinations, transaction } = session
     if (transaction.globalWrite.table === undefined) return []
+    // `find` returns a text, the reason, if the global rows have no owner at the moment.
     const home = destinations.find(destinations.homeKey)
     if (typeof home === 'string' || home.clientAddress !== server.address) return []
     if (server.parameters.get('default_transaction_read_only') === 'on') return []
@@ -142,6 +148,7 @@ export class EarlyReceipt {
     const { exchange, server } = this.#session
     this.#blocks.noteResponse(type)
     if (!this.isDue || type !== SERVER.ready || !exchange.isAnswered) return
+    // The prediction was wrong, so the question runs inside the client's transaction, and the session cannot safely go on.
     if (exchange.status === IN_TRANSACTION) throw new Error('a transaction has outlived its commit')
     this.#results = Array.from({ length: this.#batchesDue }, () => server.readInBackground())
     this.#batchesDue = 0
@@ -149,6 +156,8 @@ export class EarlyReceipt {
 
   /** Returns the receipt for the last commit, and asks for it if necessary. A failure gives an empty row; the commit stands. */
   async take(): Promise<Row> {
+    // The batches about global rows come first, and are skipped. Then come the receipt and, if it was asked for, the session's
+    // state.
     const [session, results] = [this.#session, this.#results?.slice(this.#global?.transactions.length)]
     const { server } = session
     this.#results = undefined

@@ -30,6 +30,8 @@ export interface KnownState {
 
 /** Whether the schema is still the one under which the session's statements were found to change nothing. */
 export function hasSameSchema(known: KnownState, address: string, { destinations, login }: PermitOptions): boolean {
+  // `typeLists` has the OIDs of each database's user-defined types. `reading` is the database in which this region's sessions
+  // without a tenant run, whose polls give the fingerprint.
   const { catalog, typeLists } = destinations
   if (known.catalogJson !== catalog.json || !typeLists.isCurrent(address)) return false
   const { address: reading = address } = destinations.reading
@@ -55,6 +57,9 @@ export function checkRequest(session: SessionContext, start: Buffer): void {
   } else if (type === CLIENT.functionCall || changesNamedStatement(start)) upstream.known = undefined
 }
 
+/**
+ * Whether a message prepares or closes a named statement of the client. A Close names a statement with `S`, a portal with `P`.
+ */
 function changesNamedStatement(whole: Buffer): boolean {
   const [type] = whole
   if (type !== CLIENT.parse && type !== CLIENT.close) return false
@@ -67,9 +72,13 @@ function changesNamedStatement(whole: Buffer): boolean {
 /** Whether the analysis of a statement proves that nothing of it outlasts the transaction in the session's state. */
 function keepsState(session: SessionContext, state: SessionState, statement: Statement, start: Buffer): boolean {
   const analysis = session.destinations.catalog.analyze(statement, session.server)?.analysis
+  // `keepsSession` allows two exceptions: the values of `currval()`, which `mayHaveIds` tracks, and the custom settings below.
+  // `shape` is the text without its literals.
   if (analysis?.keepsSession !== true || MAY_SHOW_TYPES.test(analysis.shape)) return false
   if (analysis.changesSettings !== true) return true
-  // The first SET LOCAL of a custom setting defines it for the whole session. Its name may be a parameter of the Bind.
+  // The first SET LOCAL of a custom setting defines it for the whole session. So the statement must not mention a custom
+  // setting that the session may use (`watch.settings`), and that the state lacks. The name may be a parameter of the Bind, so
+  // the message is searched too. One that is too long to search counts as a change.
   const undefinedNames = session.watch.settings.filter((name) => !hasSetting(state, name))
   const { sql = '' } = statement
   if (Math.max(sql.length, session.client.reader.size) > SHORT_BYTES_MAX) return false

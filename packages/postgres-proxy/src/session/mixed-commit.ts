@@ -20,6 +20,7 @@ import type { SessionContext } from './context.ts'
 import type { MixedRequest } from './global-write.ts'
 import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
 
+/** The two errors of `refusalOf`. `GOES_ON` is for a text that goes on after its commit, and a retry would fail too. */
 const { name: GOES_ON_NAME, ...GOES_ON_FIELDS } = namedRefusal('text-after-mixed-commit')
 const GOES_ON: MixedRefusal = { ...GOES_ON_FIELDS, reason: GOES_ON_NAME }
 const IS_PIPELINED: MixedRefusal = {
@@ -45,6 +46,7 @@ export function submit(session: SessionContext, request: MixedRequest): void {
   )
 }
 
+/** An SQL error proves that the request was not stored. After any other failure, such as a lost connection, it may have been. */
 const isRefusal = (error: unknown): boolean => error instanceof SqlError
 
 /**
@@ -59,6 +61,8 @@ async function failCommit(session: SessionContext, id: string, error: unknown, i
     `meridian: the commit needs a second connection to the database at ${server.address}, and that has failed: ${messageOf(error)}`,
     'Nothing has committed. Run the transaction again.',
   )
+  // `noteUnsent` keeps the reason, to replace the database's error for the commit. It returns false if the commit no longer
+  // waits.
   if (session.hasEnded || !transaction.globalWrite.noteUnsent(id, error instanceof LoginRefused ? error : reason))
     return
   if (isCertain) await session.step((signal) => server.cancel(signal)).catch(() => {})
@@ -84,6 +88,8 @@ export async function awaitHome(session: SessionContext, id: string): Promise<bo
   const { server, upstream } = session
   const messages = [...beginOwn(server), statement(MIXED.awaitSql, [id]), COMMIT]
   for (const endMs = systemClock.nowMs() + upstream.options.holdMs; systemClock.nowMs() < endMs;) {
+    // Each query waits for about a second, and returns NULL if there is no outcome yet. `committed` means that both databases
+    // have committed, and `replicated` that all regions with sessions have the rows too. Any other outcome may have lost them.
     const [[outcome] = []] = await session.step((signal) => askOwn(server, signal, () => server.ask(messages, signal)))
     if (outcome === 'replicated' || outcome === 'committed') return outcome === 'replicated'
     if (outcome !== undefined)
@@ -100,6 +106,8 @@ export async function awaitHome(session: SessionContext, id: string): Promise<bo
  */
 export function asksForReplay(session: SessionContext): boolean {
   const { globalWrite } = session.transaction
+  // Nothing is asked if the transaction has no global write or is known to be unable to leave (`mayBeReplayed`), or has the
+  // value.
   if (!globalWrite.mayBeReplayed || globalWrite.replayValue !== undefined || session.hasFailed) return false
   const ask = async (): Promise<void> => {
     // `lookUpSql` runs the query indirectly, so a database that lacks the function answers NULL instead of failing. `tenantIn`
@@ -108,6 +116,7 @@ export function asksForReplay(session: SessionContext): boolean {
     const [row] = await session.step((signal) => session.server.peek(COPY_LEASE.lookUpSql, [queries], signal))
     globalWrite.noteReplayValue(tenantIn(row))
   }
+  // The query needs an open transaction with no outstanding response. `aside` runs it while the client waits.
   if (session.isAnswered() && !session.exchange.isIdle) void session.aside(ask)
   return true
 }

@@ -35,6 +35,7 @@ export const isRepeated = ({ phase }: SessionContext): boolean => phase.name ===
  * @returns the scope of the change, `waits` if the message has to wait, or the error with which it fails
  */
 export function followTenant(session: SessionContext, meaning: Meaning): Scope | SqlError | 'waits' | undefined {
+  // `meaning` is a `Naming` if the message names a tenant, and `reset` if it restores the login's tenant, as RESET does.
   if (typeof meaning !== 'object' && meaning !== 'reset') return undefined
   const { tenancy, exchange, phase, watch } = session
   const naming = meaning === 'reset' ? undefined : meaning
@@ -43,6 +44,7 @@ export function followTenant(session: SessionContext, meaning: Meaning): Scope |
     // that changes nothing need not wait: pools send one together with other statements.
     const isNoOpReset = naming === undefined && tenancy.hasLoginTenant
     if (!isNoOpReset && !exchange.isRunningBatch && !session.isAnswered()) return 'waits'
+    // The change counts for the session only outside a transaction, and only if the text does not begin one.
     if (isNoOpReset || (exchange.isIdle && phase.name !== 'replaying' && watch.statement?.shape.begins !== true)) {
       if (naming !== undefined) tenancy.willSet(naming.setting, tenancy.keyOf(naming))
       return 'session'
@@ -65,12 +67,15 @@ export function nameTenant(session: SessionContext, naming: Naming): SqlError | 
   const { tenancy } = session
   const key = tenancy.keyOf(naming)
   if (key === undefined || isRepeated(session)) return undefined
+  // Nothing changes if the transaction has named this tenant already. Neither does it if it names its present tenant while the
+  // proxy has led it to another database for other rows (`isVisiting`).
   if (key === tenancy.named || (key === tenancy.current && tenancy.isVisiting)) return undefined
   if (tenancy.named !== undefined && !session.isAnswered()) return 'waits'
   const outcome = leadTo(session, key, 'named')
   // A transaction that was pipelined behind another just before a move has no recording to replay.
   if (outcome === 'stuck' && session.recorder.isShared)
     throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
+  // The transaction cannot leave its database, as after a write. The error names the global table that it has written, if any.
   if (outcome === 'stuck') return namedTooLate(session.transaction.globalWrite.table)
   // In the phase `aside` the proxy works while the client waits, so here it shows that the replay at the owner has begun.
   if (outcome === 'there' || (outcome === 'waits' && session.phase.name === 'aside')) tenancy.name(key)
@@ -91,6 +96,7 @@ export async function findTenant(session: SessionContext): Promise<void> {
     tenant,
     key: tenant === '' ? undefined : destinations.keyOf(tenant),
   }))
+  // `currentIn` is the value that the proxy last knew for a setting, and `current` is the transaction's tenant.
   const changed = all.filter(({ setting, key }) => key !== tenancy.currentIn(setting))
   const isCleared = changed.some(
     ({ setting, key }) => key === undefined && tenancy.currentIn(setting) === tenancy.current,
@@ -115,6 +121,8 @@ export async function followSessionTenant(session: SessionContext): Promise<void
   const keys = tenants.map(
     ([setting, tenant]) => [setting, tenant === '' ? undefined : destinations.keyOf(tenant)] as const,
   )
+  // There can be two settings, `meridian.key` and the application's own. The one that was last given a tenant decides the
+  // route.
   const changed = keys.find(([setting, key]) => key !== undefined && key !== tenancy.keyIn(setting))
   for (const [setting, key] of keys) tenancy.noteSessionValue(setting, key)
   tenancy.setting = changed?.[0] ?? tenancy.setting
@@ -149,8 +157,9 @@ export function leadTo(
   const isHere = typeof found !== 'string' && found.clientAddress === session.server.address
   if (!(isHere && exchange.isRunningBatch) && !session.isAnswered()) return 'waits'
   if (session.hasFailed) return 'failed'
-  // Try the new key. No replay is needed if no transaction runs yet, or if this database serves the key too (`isSettled`). A
-  // permit, the right of a running transaction to use its database, holds for one key, so the old one ends.
+  // Try the new key: `divert` routes the transaction by it. No replay is needed if no transaction runs yet, or if this database
+  // serves the key too (`isSettled`). A permit, the right of a running transaction to use its database, holds for one key, so
+  // the old one ends. `visit` also records that the client has not asked for this route.
   const before = tenancy.route
   tenancy.divert(key)
   if (permit === undefined || upstream.isSettled || exchange.isIdle) {
@@ -163,6 +172,8 @@ export function leadTo(
   tenancy.divert(before)
   if (!session.isAnswered()) return 'waits'
   const { table, replayValue } = session.transaction.globalWrite
+  // A transaction that has written cannot leave, unless its database has confirmed, by giving a `replayValue`, that it has
+  // written only global rows. `table` is a global table that it has written.
   if (!isHere && (session.recorder.hasWritten || table !== undefined) && replayValue === undefined) return 'stuck'
   if (relocate(session, key, reason) === undefined) return 'waits'
   if (!isHere) return 'stuck'

@@ -56,6 +56,8 @@ export class Permit implements Running {
     this.#lease = lease
     this.#options = options
     this.#events = events
+    // When a shard moves away, its lease is given back once it has no users. `running` has the permits to review when routes
+    // change.
     lease.users++
     options.destinations.running.add(this)
   }
@@ -90,6 +92,7 @@ export class Permit implements Running {
     const { destinations, login, holdMs } = this.#options
     const { address } = this.server
     const found = destinations.find(this.#key)
+    // `find` returns a text if the key has no owner at the moment, which does not show that the tenant has left.
     if (typeof found !== 'string' && found.clientAddress !== address) return this.lose(MOVED)
     if (!isValid(this.#lease)) {
       const watch = destinations.watch(address, login)
@@ -102,6 +105,7 @@ export class Permit implements Running {
         watch.poll(this.#key)
         return void this.#wait()
       }
+      // `continues` is true if no other database can have owned the tenant between the two leases.
       if (!continues(this.#lease, next, this.#key)) return this.lose(MOVED)
       this.#lease = next
       next.users++

@@ -39,6 +39,7 @@ export class Refusals {
   /** Notes that a statement goes to the database. In a replay, the earlier statements are known to have succeeded. */
   sent(statement: Statement, isReplaying: boolean): void {
     if (statement.shape.isBegin) return
+    // `afterEnd` marks a text that ends the transaction. An error may then still come from the statement before it.
     const isAmongOthers = this.#isUnanswered && (!isReplaying || statement.shape.afterEnd !== undefined)
     this.#suspect = isAmongOthers ? undefined : statement
     this.#isUnanswered = true

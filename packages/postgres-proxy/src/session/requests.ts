@@ -64,7 +64,11 @@ export function takeRequest(session: SessionContext): boolean {
   if (NEEDS_OWNER[type] === -1) throw violation(`a client may not send a message of type ${type}`)
   // A query of the proxy has been sent behind the client's commit, and nothing may follow until that commit is answered.
   if (session.receipt.isDue) return session.block()
+  // A long SQL text waits until a worker thread has scanned it.
   if (!session.longTexts.isMessageReady()) return false
+  // `passing` is the normal phase, and `refused` differs only in that an error of the fence is held back. In `begun`, the proxy
+  // has answered a BEGIN itself. In `aborted`, it has rolled back, and answers the client until that ends the transaction. In
+  // the last group of phases, the proxy is busy with work of its own, or the session is over.
   switch (phase.name) {
     case 'passing':
     case 'refused':
@@ -97,9 +101,11 @@ function whileBegun(session: SessionContext, begun: Recording): boolean {
   const { watch, tenancy, prelude } = session
   const meaning = watch.read(session.client.reader)
   if (meaning === 'incomplete') return false
+  // The meaning `prelude` marks a message, such as a Parse, that must go wherever the next one goes.
   if (meaning === 'prelude' && prelude.hasRoom) return prelude.add(session.client.reader)
   const key = typeof meaning === 'object' ? tenancy.keyOf(meaning) : undefined
   if (key !== undefined) tenancy.name(key)
+  // The BEGIN was a simple Query, which destroys the unnamed statement. `play` puts it back in front of the client's input.
   watch.unnamed = undefined
   session.begin()
   play(session, begun)
@@ -115,10 +121,12 @@ function whilePassing(session: SessionContext): boolean {
   const { exchange, watch, prelude } = session
   const { reader } = session.client
   // 1. Wait for the permit, and for any earlier messages that must be answered first.
+  // `isFull` means that too many messages are unanswered.
   if (exchange.isFull) return session.block()
   const meaning = watch.read(reader)
   if (meaning === 'incomplete') return false
   if (session.transaction.permit?.maySend() === false && !isRollback(session)) {
+    // The tenant may be moving, so log in early to the databases that may become its owner.
     session.upstream.prepare(session.ended.signal)
     // A Flush stops the database's idle timeouts while the client's message waits.
     if (exchange.isAnswered) session.toServer.add(FLUSH)
@@ -132,12 +140,14 @@ function whilePassing(session: SessionContext): boolean {
   // The new transaction may have to go elsewhere, so it must not share the database with the one before.
   if (mayName && !exchange.isAnswered) return session.block()
   const begun = mayName ? plainBegin(reader) : undefined
+  // `namesTransactions` means that an earlier transaction of the session has named its own tenant, as by SET LOCAL.
   if (begun !== undefined && session.tenancy.namesTransactions && session.isIdle) return deferBegin(session, begun)
   // If the message sets the tenant, the route changes now. The result says whether for the session or for the transaction.
   const scopeOrFailure = failure ?? followTenant(session, meaning)
   if (scopeOrFailure === 'waits') return session.block()
 
   // 3. Get the verdict. A refused message still takes the next steps, because a message that fails is sent in its place.
+  // `refusalAway` refuses what a transaction must not do outside its session's database, such as NOTIFY.
   const { statement } = watch
   const refusal =
     scopeOrFailure instanceof SqlError
@@ -155,8 +165,11 @@ function whilePassing(session: SessionContext): boolean {
     (!exchange.isInBatch || session.transaction.permit === undefined) &&
     (NEEDS_OWNER[reader.type] === 1 || !prelude.isEmpty)
   ) {
+    // `missing` has the client's prepared statements that this database lacks. A Describe may need one of them prepared first,
+    // which does not happen for buffered messages.
     const mayBeMissing = reader.type === CLIENT.describe && session.upstream.missing.size > 0
     if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing && refusal === undefined) return prelude.add(reader)
+    // Whether the batch may wait at the new owner if its tenant is moving. That is ruled out while it uses advisory locks.
     const mayGoAhead = refusal === undefined && !session.locks.held.isInUse && session.router.mayGoAhead
     if (!mayBegin(session, meaning, mayGoAhead)) return session.block()
     if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
@@ -171,6 +184,8 @@ function whilePassing(session: SessionContext): boolean {
   const isCall = reader.type === CLIENT.functionCall
   const isRepetition = isRepeated(session)
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
+  // Show the message to each tracker of the session's state. Only the last call sends anything: behind a commit, it may add a
+  // query for the commit's LSN, by which the response waits for replication.
   if (isSent && statement !== undefined) session.router.sent(statement, refusal !== undefined, isRepetition)
   if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
   if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
@@ -190,11 +205,14 @@ function mayFollow(session: SessionContext): boolean {
   if (session.transaction.globalWrite.hasRequest) return session.isAnswered()
   // A ROLLBACK TO would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return session.isAnswered()
+  // The rest concerns a new batch that may begin another transaction. It does not if a block was begun, and nothing has ended
+  // it.
   if (exchange.isInBatch || !mayBeNext(session)) return true
   // In a replay, the proxy's own setting may stand before the BEGIN.
   const isBlock = boundaries.hasBegin || (phase.name === 'replaying' && phase.replay.isBlock)
   if (isBlock && !boundaries.hasEnding) return true
-  // The response to a commit can be held back only while nothing follows it.
+  // The response to a commit can be held back, for replication or to release advisory locks, only while nothing follows it. And
+  // a pipelined transaction cannot be replayed, so `mayBePipelined` demands that the fence cannot refuse any of them.
   return !session.router.mayCommitWait && !session.locks.hasRun && session.router.mayBePipelined
 }
 
@@ -208,7 +226,9 @@ function followReportedTenant(session: SessionContext): SqlError | 'waits' | und
   if (session.transaction.reportedTenant === undefined) return undefined
   const outcome = nameTenant(session, session.transaction.reportedTenant)
   session.tenancy.noteFollowed(session.transaction.reportedTenant)
+  // The tenant is kept for another try only if nothing has happened yet. The phase `aside` shows that the replay has begun.
   if (outcome !== 'waits' || session.phase.name === 'aside') session.transaction.dropReportedTenant()
+  // Only a Query, Parse, Bind or Execute can be refused. For any other message, the error ends the session.
   if (outcome instanceof SqlError && !canStandIn(type)) throw outcome
   return outcome
 }
@@ -221,10 +241,14 @@ function closeBoundary(session: SessionContext): boolean {
   const { exchange, watch } = session
   const { boundaries } = session.transaction
   const { type } = session.client.reader
+  // These two messages run nothing, so the check can wait for a later one.
   if (type === CLIENT.close || type === CLIENT.describe) return true
   // Drivers send RELEASE after ROLLBACK TO. It does the same for every tenant, and may be all that is left before the commit.
   if (boundaries.due === 'tenant' && type === CLIENT.query && RELEASE.test(watch.statement?.sql ?? '')) return true
   if (!session.isAnswered()) return false
+  // At the boundaries `end` and `chain`, a transaction has ended, and `holdCommit` makes the database idle. It acts only if a
+  // message is waiting, hence `block`. At the boundary `tenant`, the database is asked for the tenant, unless the transaction
+  // is over, has failed, is being replayed, or is about to end.
   if (boundaries.due !== 'tenant') {
     session.block()
     if (session.phase.name === 'passing') holdCommit(session)
@@ -256,7 +280,9 @@ function judge(
 ): SqlError | 'waits' | 'incomplete' | undefined {
   // After an error, the database ignores all messages up to the next Sync, so they need no verdict.
   if (session.exchange.isSkipping) return undefined
+  // `due` is the error with which this statement's last wait has ended.
   if (session.refusals.due !== undefined) return session.refusals.due
+  // An `unclear` text changes the tenant in a way that the proxy cannot read, and then uses rows.
   const ofTenant = meaning === 'unclear' ? admissionOfUnclear(session) : RUN
   const admission = ofTenant.kind === 'run' ? admissionOf(session, statement) : ofTenant
   switch (admission.kind) {
@@ -267,10 +293,14 @@ function judge(
     case 'refuse':
       return admission.error
     case 'route': {
+      // Before the transaction leaves, its database may have to be asked what it has written: only global rows, which a replay
+      // can repeat, or rows that no command tag has shown. `otherwise` is the error for a transaction that cannot leave
+      // (`stuck`).
       if (asksForReplay(session) || asksForHiddenWrite(session, admission.key)) return 'waits'
       const outcome = leadTo(session, admission.key, admission.reason)
       return outcome === 'stuck' ? admission.otherwise : outcome === 'waits' ? outcome : undefined
     }
+    // The transaction needs a new snapshot, so it is replayed even if it is in the right database.
     case 'restart':
       return relocate(session, admission.key, 'rows') === undefined ? 'waits' : admission.otherwise
     case 'wait':
@@ -301,19 +331,24 @@ async function wait(session: SessionContext, until: (signal: AbortSignal) => Pro
 function send(session: SessionContext, meaning: Meaning, scope: Scope | undefined): boolean {
   const { tenancy, translation, watch } = session
   const { reader } = session.client
+  // `placeholder` replaces an advisory lock call that a second connection has run already.
   const translated =
     session.locks.placeholder ?? translation?.request(reader, watch.statement, () => session.isAnswered())
   if (translated === 'incomplete') return false
   if (translated === 'waits') return session.block()
   if (translated instanceof SqlError) return refuse(session, translated)
+  // If the message uses a prepared statement that this database lacks, that is prepared first.
   if (session.upstream.missing.size > 0 && !prepareMissing(session)) return false
   session.transaction.boundaries.sent(reader, watch.statement, changeBy(session, meaning, scope))
+  // A SET or RESET for the session takes effect now. Inside a transaction, it may yet be rolled back, so the database is asked
+  // for the session's tenant afterwards (`doubtSessionTenant`).
   if (scope !== 'session') {
     if (!session.transaction.boundaries.isUnsure && mayChangeSession(session, meaning))
       session.transaction.boundaries.doubtSessionTenant()
   } else if (meaning === 'reset') tenancy.reset()
   else tenancy.confirmSet()
   watch.sent()
+  // `guardedQuery` is a COPY FROM with an added check, which fails at the first row of another owner's tenant.
   const replacement = translated ?? session.router.guardedQuery
   if (replacement !== undefined) return sendInPlace(session, replacement)
   session.pass(session.toServer)
@@ -325,6 +360,7 @@ function changeBy({ tenancy }: SessionContext, meaning: Meaning, scope: Scope | 
   if (meaning === 'unclear') return 'unread'
   if (scope !== 'transaction' || (typeof meaning === 'object' && meaning.isComment === true)) return undefined
   if (typeof meaning === 'object' && tenancy.keyOf(meaning) !== undefined) return 'names'
+  // The message resets or empties the setting. That matters only if the session or the transaction is routed by a tenant.
   return tenancy.key === undefined && !tenancy.isDiverted ? undefined : 'unread'
 }
 
@@ -345,9 +381,12 @@ const namesTenant = ({ tenancy }: SessionContext, meaning: Meaning): boolean =>
  */
 function refuse(session: SessionContext, error: SqlError): true {
   const shape = session.watch.statement?.shape
+  // A canceled text such as `BEGIN; UPDATE ...` must leave a failed block behind, as it would in PostgreSQL.
   const begins = error === CANCELED && shape?.begins === true && !shape.isBegin
   session.endCancel()
   session.transaction.dropReportedTenant()
+  // The statement will not run, so the change of the session's tenant that was made for it is undone. If it sets a tenant
+  // (`effect`), the transaction may have followed that already, so a later ROLLBACK TO must recheck the route.
   session.tenancy.takeBack()
   if (session.watch.statement?.effect !== undefined) session.transaction.boundaries.refused()
   countRefusal(session, error, session.watch.statement)
@@ -385,6 +424,7 @@ function deferBegin(session: SessionContext, begun: Recording): true {
  */
 function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boolean): boolean {
   const { tenancy, exchange, phase } = session
+  // The batch belongs to a transaction that is being replayed: it is its first, or continues its block.
   const isReplayed =
     phase.name === 'replaying' &&
     (!session.transaction.hasSent || (phase.replay.isBlock && !session.transaction.boundaries.hasEnding))
@@ -392,6 +432,8 @@ function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boole
   // database, unless it names a tenant for itself too. `isSettled` below means that the present database serves the key now.
   const mayLeave =
     tenancy.isDiverted && !isReplayed && mayBeNext(session) && (tenancy.isVisiting || !namesTenant(session, meaning))
+  // After a RESET of the tenant, a rollback of its SET, or a change that the proxy could not read (`isUnsure`), the route is
+  // known only once the earlier messages are answered.
   const isTenantKnown =
     (tenancy.change === undefined || tenancy.change === 'set') && !mayLeave && !session.transaction.boundaries.isUnsure
   const isStopped = session.stopReason !== undefined && !isReplayed
@@ -402,6 +444,7 @@ function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boole
   if (isStopped) throw session.stopReason
   if (session.isIdle) {
     const startMs = systemClock.nowMs()
+    // Only a whole batch that does nothing to the tenant (`none`), with nothing buffered before it, can be sent ahead.
     const isAlone =
       maySendAhead && meaning === 'none' && session.prelude.isEmpty && !exchange.isInBatch && phase.name === 'passing'
     const ahead = isAlone ? aheadOf(session) : undefined

@@ -104,7 +104,10 @@ export class Session {
     if (context.hasEnded) return undefined
     // The call is made for its side effect: it starts to load the schema again if the proxy's copy is outdated.
     isCatalogFresh(context)
+    // Check the advisory locks that a second connection holds for this session.
     context.locks.held.review()
+    // `isLeftBehind` means that the tenant has left this database. A session that does not move now is still checked:
+    // `leaveFormerHome` ends it if it listens or holds advisory locks in a database that no longer owns the global tables.
     if (isBusy(context.phase) || !context.isIdle || !context.upstream.isLeftBehind) return leaveFormerHome(context)
     return context.aside(async () => {
       await context.settle()
@@ -142,6 +145,7 @@ export class Session {
     context.toServer.flush(server.peer.socket)
     // A commit is not acknowledged before its wait is over.
     if (phase.name !== 'committed' || error === undefined) context.toClient.flush(client.socket)
+    // A FATAL message cannot be inserted while the client has only a part of another message.
     const isSilent = error === undefined || server.peer.reader.isInMessage
     client.end(isSilent ? undefined : fatal(unlessHarmless(context, lastError(error, phase.name))))
     context.locks.held.close()
@@ -167,6 +171,7 @@ export class Session {
     if (meter === undefined) return
     if (!exchange.isAnswered && !exchange.isCopying)
       return meter.wait(this.#isWithheld && server.peer.reader.unread > 0 ? 'proxy' : 'database')
+    // The client waits for the proxy if its message is blocked, its commit awaits replication, or a replay is being prepared.
     const isHeld =
       isBlocked || phase.name === 'committed' || (phase.name === 'aside' && phase.next.name === 'replaying')
     meter.wait(isHeld ? 'proxy' : 'nobody')
@@ -179,6 +184,8 @@ export class Session {
       // The proxy's own running query fails too, and its caller can report a better error.
       if (server.isAsking) return
       const lost = `the connection to the database at ${server.address} was lost`
+      // If the database's last message was an error, the client has the reason already. If the proxy was aborting the
+      // transaction, `lastError` says whether that may have committed.
       const error = context.isAfterError ? undefined : new SqlError(SQLSTATE.connectionFailure, lost)
       this.end(abortedIn(context.phase)?.lastError(context.exchange) ?? error)
     }
@@ -206,6 +213,8 @@ export class Session {
     context.unblock()
     try {
       while (!context.hasEnded) {
+        // `advance` passes on the rest of a message that has been forwarded in part, and reports whether the next one has
+        // begun.
         const hasNext = reader.advance(context.toServer)
         if (this.#isEndDue && !reader.isInMessage) this.#forwardAnswers()
         if (!hasNext || !(this.#slice.isOver ? context.block() : takeRequest(context))) break
@@ -241,9 +250,11 @@ export class Session {
   #readAnswers(): void {
     const context = this.#context
     const { server, toClient } = context
-    // Every buffered response arrived before this check of the lease, so one check covers them all.
+    // The permit is the transaction's right to use its database, which rests on the read lease. Every buffered response arrived
+    // before this check of the lease, so one check covers them all. While `aborting`, responses are read anyway, to be dropped.
     const isCovered = context.transaction.permit?.mayAnswer() !== false
     this.#isWithheld = !isCovered && context.phase.name !== 'aborting'
+    // Responses to the proxy's own queries (`isAsking`, `hasBackgroundRequest`) are read elsewhere.
     const mayRead = (): boolean =>
       !server.isAsking && !server.hasBackgroundRequest && !this.#isWithheld && !context.hasEnded
     // The router withholds a result while it has yet to confirm that this database was the right one for the statement.
@@ -272,8 +283,8 @@ export class Session {
     if (context.phase.name === 'passing' && context.transaction.hasSent && context.isQuiet) holdCommit(context)
     this.#noteWait()
     const { exchange, transaction } = context
-    // A notice that is only for the proxy has made the database send the first results of a batch. They wait for the rest,
-    // because a transaction whose client has a part of a response cannot be replayed.
+    // A write to a global table raises a notice that is only for the proxy, and that makes the database send the first results
+    // of a batch early. They wait for the rest, because a transaction whose client has a part of a response cannot be replayed.
     const isEarly =
       transaction.globalWrite.isFlushEarly && !exchange.isAnswered && !exchange.hasLaterStatement && !exchange.isInBatch
     if (!holdsResponsesBack(context.phase) && !isEarly && !toClient.isEmpty) {
@@ -281,6 +292,8 @@ export class Session {
       context.recorder.received(bytes)
       context.client.socket.write(bytes)
     }
+    // `finish` resets the transaction's state. A pipelining client may never be idle, so its meter is also closed when too many
+    // transactions have piled up (`isOverdue`).
     if (!isBusy(context.phase) && context.phase.name !== 'replaying' && context.isIdle) finish(context)
     else if (meter?.isOverdue === true) meter.finish(context.tenancy.current)
   }
@@ -293,6 +306,7 @@ export class Session {
     const { client, phase, isBlocked } = this.#context
     const { permit } = this.#context.transaction
     const { peer: server, isAsking } = this.#context.server
+    // Responses that go to the proxy itself, or are dropped, cannot fill the client's socket, so they are always read.
     const isDropped = phase.name === 'aborting' && permit?.mayAnswer() === false
     const isFull = client.socket.writableNeedDrain || (this.#isWithheld && server.reader.unread > READ_AHEAD_BYTES)
     server.flow(isAsking || isDropped || !isFull)

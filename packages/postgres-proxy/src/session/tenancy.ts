@@ -195,6 +195,7 @@ export class Tenancy {
   /** Gives the running transaction a tenant of its own, as SET LOCAL does, and routes it by that tenant. */
   name(key: Key): void {
     this.namesTransactions = true
+    // Emptying the tenant's setting has counted as a visit (see `clear`). Naming a tenant ends that.
     if (this.#isCleared) this.#visitOrigin = undefined
     this.#isCleared = false
     this.divert(key)

@@ -83,8 +83,8 @@ export class Transaction {
   }
 
   /**
-   * Drops the work that was due, because the proxy is rolling the transaction back. The permit stays, because it still decides
-   * whether the last responses may go to the client.
+   * Drops the wait for replication and the pending checks of the route, because the proxy is rolling the transaction back. The
+   * permit stays, because it still decides whether the last responses may go to the client.
    */
   beginAbort(): void {
     this.globalWrite.forget()

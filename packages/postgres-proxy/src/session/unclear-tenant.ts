@@ -30,6 +30,8 @@ export function admissionOfUnclear({ destinations, upstream, server, transaction
     const sinceMs = systemClock.nowMs()
     while (!copy.ownsAll && !signal.aborted) {
       if ((copy.view?.polledAtMs ?? -Infinity) >= sinceMs || systemClock.nowMs() - sinceMs > holdMs) throw CANNOT_FOLLOW
+      // Wait for the next poll, and start one if none was sent since `sinceMs`. `reader` says that a statement waits, not a
+      // commit.
       await copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
     }
   }

@@ -53,6 +53,7 @@ export type Ahead = (wait: Buffer, permit: (events: PermitEvents) => Permit) => 
 
 /** The state of one call of `settle`. */
 interface SettleState {
+  /** The first six fields are the arguments of `settle`. */
   readonly watch: StatementWatch
   readonly onMove: (left: ServerConnection) => void
   readonly signal: AbortSignal
@@ -113,6 +114,7 @@ export class Upstream {
       })
       const step = stepsOf(options, left.signal)
       const opened = await logIn(options, clientAddress, step)
+      // The proxy needs the database's schema (its catalog) to route the session's statements.
       await awaitCatalog(options, clientAddress, left.signal).catch((error: unknown) => {
         opened.close()
         throw error
@@ -144,6 +146,7 @@ export class Upstream {
   get isSettled(): boolean {
     const { destinations } = this.#options
     const last = this.#settled?.lease
+    // The last result still holds if the map is unchanged, and its lease is valid and lets transactions begin (`isOpen`).
     if (this.#settledAt === destinations.version && last?.isOpen === true && isValid(last)) return true
     const key = destinations.routedKey(this.#key)
     const found = destinations.find(key)
@@ -215,6 +218,7 @@ export class Upstream {
       if (!this.#hasChangedTenant) this.#spares.close()
       return false
     }
+    // Only the standbys without a spare connection need a login.
     const cold = this.#standbys(found).filter((address) => !this.#spares.has(address))
     for (const address of cold) this.#spares.keep(address, this.#connectEarly(address, this.steps(signal)))
     return cold.length > 0
@@ -222,6 +226,7 @@ export class Upstream {
 
   /** True if the tenant has left the database of `server`. */
   get isLeftBehind(): boolean {
+    // If the session has changed its tenant since it was last in the right database, it moves at its next statement anyway.
     if (this.#key !== this.#placedKey || this.isSettled) return false
     const found = this.#options.destinations.find(this.#key)
     return typeof found !== 'string' && found.frozen !== true && found.clientAddress !== this.server.address
@@ -254,12 +259,14 @@ export class Upstream {
       needsUnnamed,
       mayReturn: this.#key !== this.#placedKey,
     }
+    // `keepAwake`, here and below, stops the database's idle timeouts, which could otherwise end a connection that waits.
     const { destinations, login } = this.#options
     this.server.keepAwake()
     const attempt = async (destination: Destination, step: Step): Promise<NotYet | ServerConnection> => {
       if (destination.frozen === true) return this.#waitOutFreeze(settling, destination, step)
       const key = destinations.routedKey(this.#key)
       const fence = destinations.watch(destination.clientAddress, login)
+      // Ask for the read lease now, so that it arrives while the session moves.
       if (destinations.openLease(destination, key) === undefined) fence.poll(key)
       if (destination.clientAddress !== this.server.address) {
         await this.#moveTo(settling, destination.clientAddress, step)
@@ -330,6 +337,7 @@ export class Upstream {
     const restored = await this.#restore(opened, state, deferred ? undefined : watch.unnamed, step)
     const { server, missing } = restored
     this.lastMove = { hasRead: !hasRows && settling.known === undefined, hasRestored: restored !== opened }
+    // The empty name is that of the unnamed statement. It is not carried over to the spare that the old connection becomes.
     this.missing.delete('')
     if (deferred !== undefined) missing.set('', deferred)
     const left = { server: this.server, had: state, missing: this.missing }
@@ -353,7 +361,9 @@ export class Upstream {
    * @param known set if the connection has no other settings than those of `state`
    */
   #leave(left: Spare, state: SessionState, known: KnownState | undefined, step: Step): Promise<Spare> {
+    // A `statement_timeout` below a second could cancel a reset in the background, so this one is awaited.
     if (hasShortTimeout(state)) return this.#reset(left, state, undefined, step)
+    // With a known state, only the unnamed statement and the values of `currval` (`mayHaveIds`) can be left over.
     if (known === undefined) left.server.sendInBackground(resetTo(left.server, state))
     else left.server.sendInBackground([closeStatement(''), ...(known.mayHaveIds ? [DISCARD_SEQUENCES] : [])])
     left.server.keepAwake()
@@ -367,6 +377,8 @@ export class Upstream {
     fence: FenceWatch,
     key: Key,
   ): Promise<boolean> {
+    // This is only for a session whose tenant is moving (not one that has changed its tenant), and only if the fence can be
+    // polled.
     if (ahead === undefined || mayReturn || this.isSettled || fence.failure !== undefined) return false
     if (this.server.hasBackgroundRequest) return false
     const { destinations, holdMs } = this.#options
@@ -383,9 +395,11 @@ export class Upstream {
       throw new SqlError(SQLSTATE.connectionFailure, `the connection to the database at ${server.address} was lost`)
     if (this.isSettled) return server
     if (fence.failure instanceof SqlError) throw fence.failure
-    // The connection that polls the fence can log in neither with the proxy's role nor with this session's. Only the login of a
-    // new session can open it again.
+    // The connection that polls the fence can log in neither with the proxy's role nor with this session's: `keysFor` stands
+    // for this session's credentials, and `refusedKeys` for those that were refused. Only the login of a new session can open
+    // it again.
     if (fence.refusedKeys === this.#options.login.keysFor) throw fence.failure?.cause
+    // `expired` refers to the database's own lease, its time-limited right to write, and not to the read lease.
     if (fence.leaseOf(key)?.state === 'expired')
       return {
         why: 'the database of its owner has no lease (see meridian status, and meridian postgres force-open)',
@@ -404,7 +418,8 @@ export class Upstream {
     const { watch } = settling
     const [{ server }, stateRows, { typeLists }] = [this, this.#stateRows, this.#options.destinations]
     this.forgetState()
-    // A query waits for a cancel request that is on its way, which could otherwise hit the reset of the connection.
+    // While a cancel request is on its way, the state is queried even if it is known. The query waits for that request, which
+    // could otherwise hit the reset of the connection.
     settling.known = this.knowsState && !server.isCanceling ? this.known : undefined
     // Each call of `settle` needs an object of its own, by which `#restore` recognizes the connections that it has prepared.
     if (settling.known !== undefined) return { ...settling.known.state }
@@ -415,6 +430,7 @@ export class Upstream {
       (await step(ask).catch((error: unknown) => {
         throw cannotMove(`its database did not report its state: ${messageOf(error)}`)
       }))
+    // The rows also list the database's user-defined types, whose OIDs the proxy translates after the move.
     typeLists.note(server.address, rows)
     server.keepAwake()
     const state = stateOf(rows, watch, this.missing)
@@ -441,6 +457,8 @@ export class Upstream {
 
   /** Gives a connection the session's state. Returns the same `spare` object if the connection has that state already. */
   async #restore(spare: Spare, state: SessionState, unnamed: Buffer | undefined, step: Step): Promise<Spare> {
+    // `had` is the state that the spare was last given. An equal state is enough only if no unnamed statement has to be
+    // prepared, and the proxy has a current list of that database's type OIDs, which the reset would otherwise read.
     const hasTypes = this.#options.destinations.typeLists.isCurrent(spare.server.address)
     const isSame = spare.had === state || (unnamed === undefined && hasTypes && isDeepStrictEqual(spare.had, state))
     return isSame ? spare : await this.#reset(spare, state, unnamed, step)
@@ -452,6 +470,7 @@ export class Upstream {
     unnamed: Buffer | undefined,
     step: Step,
   ): Promise<Spare> {
+    // `has` lists the prepared statements that the connection really has. `left` lists those that it cannot prepare now.
     const has = new Map([...(had?.prepared ?? [])].filter(([name]) => !missing.has(name)))
     const { typeLists } = this.#options.destinations
     try {

@@ -16,6 +16,7 @@ function messagesOfRead(sent: readonly Buffer[], start: number): number[] {
   const first = sent[start]
   if (first?.[0] !== CLIENT.bind) return first?.[0] === CLIENT.query ? [start] : []
   const [portal, positions] = [portalName(first), [start]]
+  // A Describe names a portal with a leading `P`. A Flush may stand between the messages, and stays in the recording.
   for (let at = start + 1, whole = sent[at]; whole !== undefined; whole = sent[++at]) {
     if (whole[0] === CLIENT.execute && portalName(whole) === portal) return [...positions, at]
     if (whole[0] === CLIENT.describe && new Fields(whole).string() === `P${portal}`) positions.push(at)

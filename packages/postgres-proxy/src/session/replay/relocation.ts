@@ -64,7 +64,10 @@ const TENANT_IS_MOVING = new SqlError(
 
 const cannotReplay = (why: string): SqlError => refusalError(namedRefusal('cannot-replay', { cause: why }))
 
-/** Puts the recorded messages back into the client's input, as if the client had only just sent them. */
+/**
+ * Puts the recorded messages back into the client's input, as if the client had only just sent them. They are followed by the
+ * prelude: messages that the proxy has buffered, and not sent yet, because their tenant was not known.
+ */
 export function play(session: SessionContext, { sent, received }: Recording): void {
   session.transaction.beginReplay()
   session.locks.beginReplay()
@@ -79,6 +82,8 @@ export function play(session: SessionContext, { sent, received }: Recording): vo
 export function repeat(session: SessionContext): void {
   const { recorder, client } = session
   session.enter(PASSING)
+  // `isRepeat` marks a batch that is a retry already. `locks.hasRun` means that it has run advisory lock calls on a second
+  // connection.
   const taken = session.isIdle && client.reader.unread === 0 && !recorder.isRepeat ? recorder.take() : undefined
   if (session.exchange.status === IDLE) recorder.forget()
   if (taken === undefined || session.locks.hasRun || !mayRepeat(taken, session.watch.statementOf)) return
@@ -102,6 +107,8 @@ export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, er
   const isCircle = visited.includes(key) && visited.at(-1) !== key && session.upstream.isOwnedElsewhere(key)
   visited.push(key)
   const obstacle = isCircle ? permanentRefusal(false) : relocate(session, key, isGlobal ? 'global' : 'rows', error)
+  // If the transaction cannot go, the fence's retryable error stands while a tenant is moving. If the row simply belongs in
+  // another database (`isOwnedElsewhere`), a retry would fail too, so the obstacle replaces that error.
   if (obstacle === undefined) return session.events.onRoute(isGlobal ? 'writes-global-rows' : 'writes-tenant')
   if (!session.upstream.isOwnedElsewhere(key)) return
   countRefusal(session, obstacle, session.refusals.suspect)
@@ -153,11 +160,13 @@ export function relocate(
   const [{ unnamed }, current] = [recorder, watch.statement]
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
   const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
-  // `replayValue` is set if the transaction has written only global rows. It has the values that the database generated for
-  // them, which the replay gets in a setting. The replay writes those rows tentatively, unless it goes to the home.
+  // `replayValue` is set if the transaction has written only global rows. It has the values, such as ids, that the database
+  // generated for them, which the replay gets in a setting. The replay writes those rows tentatively, unless it goes to the
+  // home.
   const { replayValue } = session.transaction.globalWrite
-  // Remove the settings that an earlier replay has added. For example, a transaction that returns to its session's database may
-  // use local tables again.
+  // Remove the settings that an earlier replay has added. `replayed` asks for tentative global writes. `relocated` and
+  // `visitor` make the commit fail if the transaction has used what only its own database has, such as a local table. A
+  // transaction that returns to its session's database may use those again.
   const outdated = [MIXED.replayed, GLOBAL_WRITES.relocated, ...(replayValue ? [GLOBAL_WRITES.visitor] : [])]
   const taken = recorded && outdated.reduce(withoutSetting, recorded)
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
@@ -173,9 +182,12 @@ export function relocate(
   // If the home could not repeat the transaction's reads, it stays: it is replayed here, as a mixed transaction. A database
   // that cannot commit one refuses the write again, and the second replay goes to the home.
   const stays = cause === 'global' && !recorder.hasStayed && shouldStay(session, sent, refusal !== undefined)
+  // `target` and `cause` are what the caller has asked for. `key` and `reason` are what is done, and differ only if the
+  // transaction stays: it then keeps its present key, as if it needed that key's `rows`.
   const [key, reason] = stays ? [session.destinations.routedKey(session.upstream.key), 'rows'] : [target, cause]
   // This `Replay` only shows that one is possible, and fills the session's phase during the move. The real one may begin with
-  // an added setting.
+  // an added setting, for which the recording must have a place (`acceptsSetting`). Only a transaction that goes to a tenant
+  // that it has named, and has written no global rows, does without.
   const provisional = Replay.of(taken)
   if (provisional === undefined || ((reason !== 'named' || replayValue !== undefined) && !acceptsSetting(taken)))
     return cannotReplay('its last statement was answered only in part')
@@ -183,6 +195,8 @@ export function relocate(
   // True if the key belongs in another database than the session, and no move of a tenant is the cause.
   const isOwnedElsewhere = session.upstream.isOwnedElsewhere(key)
   // A use of something that each database has for itself, such as NOTIFY or a local table, would be lost in another database.
+  // Advisory lock calls that run on the proxy's second connection work anywhere (`isPortable`). A transaction that only returns
+  // from a visit (`returnsBy`) is exempt too.
   const use = statements
     .filter((each) => !session.locks.isPortable(each))
     .map((each) => localUse(each, session.destinations.catalog.forSessions.localTables))
@@ -190,17 +204,20 @@ export function relocate(
   if (use !== undefined && isOwnedElsewhere && !tenancy.returnsBy(key)) return usesLocal(use)
 
   const { isSkipping } = exchange
-  // The transaction status for the client if the replay is given up. No ReadyForQuery has reported a BEGIN in the open batch
-  // yet.
+  // The transaction status for the client if the replay is given up. A BEGIN in the open batch has started a block, although no
+  // ReadyForQuery has reported that yet.
   const status = exchange.isInBatch && session.transaction.boundaries.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
   const heldBack = session.toClient.isEmpty ? Buffer.of() : session.toClient.take()
+  // A transaction that has written a tenant must not follow a tenant that it names later. Command tags do not show a write in a
+  // function or in WITH, so after any query or data change (`isAtomic`), CALL or DO, the database is asked below.
   const mayHaveWritten =
     reason === 'named' &&
     replayValue === undefined &&
     statements.some(({ shape }) => shape.isAtomic || shape.hasProcedure)
   session.transaction.endPermit()
   session.transaction.globalWrite.forget()
+  // Both calls route the transaction by the key. `visit` also records that the client has not asked for that.
   if (reason === 'named') tenancy.divert(key)
   else if (reason !== 'home') tenancy.visit(key)
   if (stays) recorder.noteStay()
@@ -223,6 +240,7 @@ export function relocate(
     const mayTakeSnapshot = !session.router.settings.keepsSnapshot && ![...statements, current].some(mayChooseMode)
     session.reportParameters(before)
     if (hasWritten) return failWith(isOwnedElsewhere ? namedTooLate(undefined) : TENANT_IS_MOVING)
+    // These obstacles are session state that cannot be recreated in another database, such as a temporary table.
     if (refusal !== undefined && isOwnedElsewhere && watch.mayHaveObstacle) {
       const obstacles = await session.step((signal) => readObstacles(server, watch, signal))
       if (obstacles.length > 0) return failWith(cannotLeave(obstacles))
@@ -235,6 +253,7 @@ export function relocate(
     // Prepared statements survive a rollback, and the replay will prepare these again.
     const closes = preparedBy(taken.sent).map(closeStatement)
     if (closes.length > 0) await session.step((signal) => server.ask(closes, signal))
+    // The move restores the unnamed statement from before the transaction only if the recorded messages use it.
     watch.unnamed = needsUnnamed(taken.sent) ? unnamed : undefined
     const settle = async (): Promise<true> => {
       if (cause === 'home') await awaitOpenHome(session)
@@ -246,15 +265,21 @@ export function relocate(
       return failWith(CANCELED)
     }
     // The first attempt has deallocated these statements, and the replay will use them again. Those in `missing` are prepared
-    // at their next use.
+    // at their next use. `known`, the proxy's copy of the session's settings and prepared statements, no longer holds.
     if (watch.deallocated.length > 0) session.upstream.known = undefined
     for (const [name, { sql, types }] of watch.deallocated)
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
+    // The replay writes global rows at the home if it was sent there for them, or if its new tenant's database happens to be
+    // the home. The home may not own the transaction's former `tenant`, so its commit must check how that tenant's rows were
+    // used.
     const visitsHome = reason === 'global' || (writesGlobal && !tenancy.isAwayFrom(session.destinations.homeKey))
     const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined, mayTakeSnapshot)
-    // `MIXED.replayed` tells the database to write global rows tentatively, and gives it the ids that the first attempt has
-    // generated. Reused ids would not match `currval`, so a transaction that calls it gets a bare `x`, a replay value without
-    // ids.
+    // The setting `MIXED.replayed` tells the database to write global rows tentatively. Its `value` is:
+    // - after a wait for the home, the same as in the last replay, if there was one;
+    // - for a transaction that stays, the constant `mayStay`;
+    // - for one that has written only global rows, `kept`: an `x` followed by the ids that the first attempt has generated,
+    //   which the replay uses again. They would not match `currval`, so a transaction that calls it gets the `x` alone;
+    // - otherwise undefined, and no setting is added.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
     const value = cause === 'home' ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
     recorder.replayedWith = value
@@ -262,6 +287,7 @@ export function relocate(
     play(session, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
+    // If the client has no response yet (`isUnseen`), an error of the replay can simply go to it.
     replay.isUnseen = taken.received.length === 0
     replay.isBlock = statements[0]?.shape.begins === true
     // `kind` identifies the statements in the statistics by which `giveUp` recognizes replays that always differ. A replay
@@ -307,6 +333,8 @@ export function giveUp(session: SessionContext, replay: Replay, wasChecking: boo
     : ((wasChecking ? replay.refusal : undefined) ?? failedReplay(why, wasChecking))
   countRefusal(session, error, undefined)
   session.enter(PASSING)
+  // The session must end if the replay may have committed, if the client relies on prepared statements that may not exist now,
+  // or if the database is skipping messages up to a Sync. Otherwise only the transaction fails.
   if (!wasChecking || replay.hasPrepared || session.exchange.isSkipping) return session.events.onEnd(error)
   // The replayed BEGIN has failed too. The client is in a block all the same, so what it sends next must not run by itself.
   if (
@@ -334,9 +362,11 @@ export const permanentRefusal = (neededReplay: boolean): SqlError =>
     : refusalError(namedRefusal('two-owners'))
 
 /**
- * Adds the setting that tells the database's check at the commit that the transaction runs away from its session's database.
+ * Adds the setting that makes the database check, at the commit, a transaction that runs away from its session's database. With
+ * `relocated`, it refuses the use of local tables and advisory locks. With `visitor`, the home also refuses what only the
+ * tenant's owner could serve, such as SELECT FOR UPDATE.
  *
- * @param visitor the tenant of a transaction that goes to the home
+ * @param visitor the tenant of a transaction that goes to the home. The setting has its key in hex, after an `x`
  */
 function withCommitCheck(
   { tenancy }: SessionContext,

@@ -42,7 +42,11 @@ export const begunBy = (query: Buffer, tag: string): Recording => ({
 /** One statement of the proxy in the extended protocol is Close, Parse, Bind, Execute and Close. Each has one response. */
 const SETTING_MESSAGES = 5
 
-/** Whether {@link withSetting} can be used. PostgreSQL 18 does not commit a Query that follows an Execute without a Sync. */
+/**
+ * Whether {@link withSetting} can be used. It cannot if the recording begins with extended-protocol messages, and a Query
+ * follows before the first Sync. The setting would add an Execute there, and PostgreSQL 18 does not commit a Query that follows
+ * an Execute without a Sync.
+ */
 export const acceptsSetting = ({ sent }: Recording): boolean =>
   sent[0]?.[0] === CLIENT.query || (sent.find(([type]) => endsBatch(type))?.[0] ?? CLIENT.sync) === CLIENT.sync
 
@@ -63,6 +67,7 @@ export function withSetting(recording: Recording, name: string, value: string, m
       sent: sent.with(0, message(CLIENT.query, `${setLocal}; ${new Fields(first).string()}`)),
       received: [message(SERVER.commandComplete, 'SET'), ...received],
     }
+  // The condition is never true, so the SELECT sets the value and returns no row.
   const sql = mayTakeSnapshot ? `select where pg_catalog.set_config('${name}', '${value}', true) is null` : setLocal
   const done = message(SERVER.commandComplete, mayTakeSnapshot ? 'SELECT 0' : 'SET')
   const closed = message(SERVER.closeComplete)
@@ -72,6 +77,8 @@ export function withSetting(recording: Recording, name: string, value: string, m
 
 /** Returns the text of the statement that {@link withSetting} has added at this position in the extended protocol, if any. */
 function addedAt(sent: readonly Buffer[], at: number): string | undefined {
+  // The Parse is the second of the five messages. `OWN_STATEMENT` is the name under which the proxy prepares its own
+  // statements.
   const parse = sent[at + 1]
   const fields = parse?.[0] === CLIENT.parse ? new Fields(parse) : undefined
   return fields?.string() === OWN_STATEMENT ? fields.string() : undefined
@@ -94,7 +101,12 @@ export const failedReplay = (why: string, wasChecking: boolean): SqlError =>
     ? new SqlError(SQLSTATE.tryAgain, `meridian: ${why}`, 'Connect again, and run the transaction again.')
     : new SqlError(SQLSTATE.outcomeUnknown, `meridian: ${why}`, 'Connect again, and find out before you repeat it.')
 
-/** Whether this response may follow the database's refusal of a write without showing that a later statement has run. */
+/**
+ * Whether this response may follow the database's refusal of a write without showing that a later statement has run. `HARMLESS`
+ * has the message types and command tags that reveal nothing about rows, such as ParseComplete and BEGIN.
+ *
+ * @param detail the response's command tag or SQLSTATE
+ */
 export const isAftermath = (type: number, detail: string): boolean =>
   HARMLESS.has(type) || type === SERVER.parameter || detail === 'ROLLBACK' || detail === SQLSTATE.inFailedTransaction
 
@@ -187,6 +199,7 @@ export class Replay {
     while (addedAt(recording.sent, added) !== undefined) added += SETTING_MESSAGES
     // The client has seen nothing that depends on rows, so no message has to wait for a comparison.
     if (last < added) return new Replay(recording, 0)
+    // `completeCount` counts the responses to messages that were answered in full. `last` must be among those.
     const { byMessage, answeredCount } = responsesIn(recording)
     const completeCount = byMessage.values().reduce((sum, { length }) => sum + length, 0)
     return last < completeCount && answeredCount > 0 ? new Replay(recording, answeredCount) : undefined
@@ -249,6 +262,7 @@ export class Replay {
     const whole = translated ?? reader.peek(size)
     if (whole === undefined && size <= RECORDING_BYTES_MAX) return undefined
     if (isRow(type)) this.#rowBytes += size
+    // More bytes than a recording can hold cannot be equal to it. After the check, the client has no rows left to compare with.
     if (whole === undefined || this.#rowBytes > RECORDING_BYTES_MAX || (isRow(type) && !this.isChecking))
       this.differs = true
     else if (isRow(type)) this.#rows.push(comparablePart(whole))

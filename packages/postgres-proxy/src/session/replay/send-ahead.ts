@@ -40,11 +40,16 @@ export const lostAhead = (): SqlError =>
 
 /** Returns an SQL expression for the text of a key's tenant. It is written in hex, so that it needs no quoting. */
 function tenantSql(type: KeyType, key: Key): string {
+  // This decodes the key: its tenant is the lowest one in the range that starts at that key.
   const hex = Buffer.from(tenantsIn(type, { start: key, end: EMPTY_KEY })?.low ?? '').toString('hex')
   return `pg_catalog.convert_from(pg_catalog.decode('${hex}', 'hex'), 'UTF8')`
 }
 
-/** Makes a new session load PL/pgSQL and compile the fence, which it would otherwise do while writes wait. It changes nothing. */
+/**
+ * Makes a new session load PL/pgSQL and compile the fence's functions, which it would otherwise do while writes wait. It
+ * changes nothing. `meridian.admit` raises a serialization failure for a tenant that the database does not own yet, which is
+ * ignored.
+ */
 export function fenceWarmUp(type: KeyType, key: Key): Buffer {
   const calls = `meridian.open_token(${tenantSql(type, key)}), meridian.admit(${tenantSql(type, key)}::${type})`
   return statement(`do $$ begin perform ${calls}; exception when serialization_failure then null; end $$`, [])
@@ -63,6 +68,7 @@ export function fenceWait(
   holdMs: number,
 ): Buffer {
   const [tenant, waitMs] = [tenantSql(type, key), Math.ceil(Math.min(WAIT_MS_MAX, holdMs * WAIT_SHARE))]
+  // `WAITER_LOCKS` is the first key of that advisory lock. `meridian.refuse` raises the fence's retryable error.
   const wait = `do $$ declare end_ms bigint := meridian.now_ms() + ${waitMs}; begin
     set local lock_timeout = ${waitMs};
     perform pg_catalog.pg_advisory_xact_lock(${WAITER_LOCKS}, pg_catalog.hashtext(${tenant}));
@@ -83,6 +89,7 @@ export const aheadOf =
   async (wait, permit) => {
     const { client, destinations, phase } = session
     const { reader } = client
+    // This returns the bytes of the batch, or undefined if it is not of a kind that may be sent ahead.
     const batch = mayGoAhead(reader, session.watch.statementOf)
     if (session.pendingCancel !== undefined) return false
     if (batch === undefined || session.hasEnded || destinations.ahead >= AHEAD_MAX) return false
@@ -94,7 +101,8 @@ export const aheadOf =
     const first = messagesOf(batch).values().map(session.watch.statementOf).find(Boolean)
     if (first !== undefined) session.router.write.noteNamed(session, first)
     session.transaction.commitRisk.sent(first)
-    // `question` asks for the commit's LSN in the same round trip: see `session/early-receipt.ts`.
+    // A single query or data change (`isAtomic`) commits with its batch. `question` then asks for the commit's LSN in the same
+    // round trip, so that the response can wait until this region's database has replicated it.
     const question = first?.shape.isAtomic === true ? session.receipt.question() : []
     // The batch is running by now. Do the bookkeeping of a normal send, and consume its messages without sending them again.
     const onFenceOpen = (): void => {
@@ -141,6 +149,7 @@ async function sendAhead(
   const skipTo = async (type: number): Promise<void> => {
     while ((await next())[0] !== type);
   }
+  // While `isAsking` is set, the session leaves the database's messages to this function.
   server.isAsking = true
   peer.socket.write(Buffer.concat([wait, FLUSH, batch, ...question]))
   // The responses to `wait` end with the CloseComplete after its COMMIT. All later ones belong to the client's batch.
@@ -159,8 +168,8 @@ async function sendAhead(
 }
 
 /**
- * Returns a placeholder for the read lease, the new owner's proof of ownership. It is never valid, so responses wait for the
- * real one.
+ * Returns a placeholder for the read lease, the new owner's short-lived proof of ownership. Its state `none` is never valid, so
+ * responses wait for the real lease.
  */
 export const awaitedLease = (key: Key, token: Token): ReadLease =>
   leaseFor({ opening: 0, token, start: key, end: key }, 'none')

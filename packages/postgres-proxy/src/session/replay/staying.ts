@@ -28,11 +28,13 @@ function statementsRunBy({ watch }: SessionContext, sent: readonly Buffer[]): St
 export function shouldStay(session: SessionContext, sent: readonly Buffer[], isRefused: boolean): boolean {
   const { destinations, server, upstream, watch } = session
   const home = destinations.find(destinations.homeKey)
+  // Staying is an option only while the home is known, is another database, and no move has paused it or the session's tenant.
   if (typeof home === 'string' || !upstream.isOwnedElsewhere(destinations.homeKey)) return false
   const current = isRefused || watch.statement === undefined ? [] : [watch.statement]
   const statements = [...statementsRunBy(session, sent), ...current]
   const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.analysis ?? [])
-  // A session without a tenant (`upstream.key`) may have read any tenant, so for it the home needs a copy of all.
+  // A session without a tenant (`upstream.key`) may have read any tenant, so for it the home needs a copy of all (`holdsAll`).
+  // That is checked only after a refusal. For a session with a tenant, a copy of that tenant is enough.
   const homeLacksRows =
     upstream.key === undefined
       ? isRefused && destinations.owners.some(({ address, holdsAll }) => address === home.clientAddress && !holdsAll)
