@@ -29,8 +29,8 @@ export class UnusedLeases {
   }
 
   /**
-   * Gives up the unused leases on moving shards, and takes back those whose move is over. `Destinations.releaseUnused` calls this
-   * periodically, and after a change of the map. A key is an encoded tenant.
+   * Gives up the unused leases on moving shards, and takes back those whose move is over. The proxy calls this periodically, and
+   * whenever the map of ranges and their owners has changed. A key is an encoded tenant.
    *
    * @param moving the first keys of the ranges that are being transferred
    * @param sourceOf returns the monitoring connection to the present owner of such a range
@@ -43,6 +43,7 @@ export class UnusedLeases {
     for (const start of moving) {
       const watch = this.#usedAtMs.has(start) ? undefined : sourceOf(start)
       const lease = watch?.leaseOf(start)
+      // Give up only a lease that the proxy holds, on the shard that begins at this key, and that no running transaction uses.
       if (watch === undefined || lease?.start !== start || lease.state !== 'held' || lease.users > 0) continue
       watch.release(lease)
       this.#released.set(start, watch)
@@ -52,8 +53,10 @@ export class UnusedLeases {
   #takeBack(start: Key): void {
     const watch = this.#released.get(start)
     this.#released.delete(start)
+    // Polling the database for a lease acquires it again.
     watch?.poll(start)
-    // The shard may have left meanwhile, so only a new poll can show that the database still owns all tenants.
+    // The shard may have left meanwhile. So `doubt` stops the proxy from assuming that the database owns all tenants, until a new
+    // poll shows that.
     watch?.copy.doubt()
   }
 }

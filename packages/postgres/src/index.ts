@@ -1,3 +1,7 @@
+// The entry point of `@meridian/postgres`: connections and quoting, the commands that check and prepare a database, the
+// fence (triggers that refuse writes to tenants that a database does not own), and the agent that manages a database.
+// Exports that are tagged as internal serve only Meridian's other packages.
+
 export { formatAddress, parseAddress } from './db/address.ts'
 export type { DatabaseAddress } from './db/address.ts'
 export { connect, passwordOf, rows, tlsOf, transaction, value, withDatabase } from './db/connection.ts'
@@ -13,11 +17,6 @@ export {
   renewLease,
   unclaimedRanges,
 } from './stored/fence/fence.ts'
-
-// The entry point of `@meridian/postgres`: connections and quoting, the commands that check and prepare a database, the
-// fence (triggers that refuse writes to tenants that a database does not own), and the agent that manages a database.
-// Exports that are tagged as internal serve only Meridian's other packages.
-
 export type { DrainOptions, FencedShard, LeaseLeft } from './stored/fence/fence.ts'
 /** @internal */
 export { DRAINED_LOCKS, PROXY_LOCKS, WAITER_LOCKS } from './stored/fence/locks.ts'

@@ -19,16 +19,19 @@ export function refusalAway(
   { tenancy, destinations, transaction, locks }: SessionContext,
   statement: Statement,
 ): SqlError | undefined {
-  // A transaction is diverted if it is routed apart from its session, and visiting if the application has not asked for that.
+  // A transaction is diverted if it is routed by another tenant than its session: it has named one, or the proxy has chosen one.
   if (!tenancy.isDiverted) return undefined
+  // Whether it has named tenants of different owners, or runs elsewhere than at the owner of the session's tenant (`key`).
   const hasLeftOwner = (): boolean => tenancy.hasChangedOwner || tenancy.isAwayFrom(tenancy.key)
   // `work` means that further statements follow a COMMIT or ROLLBACK in the same text.
   if (statement.shape.afterEnd === 'work' && hasLeftOwner()) return refusalError(refusal('text-after-end'))
-  // The text may undo the choice of the tenant with ROLLBACK TO, and go on before the proxy can check the route.
+  // The text has a ROLLBACK TO that may undo the choice of the tenant, and goes on before the proxy can choose the database
+  // again.
   if (transaction.boundaries.hidesUndoing(statement) && hasLeftOwner())
     return refusalError(refusal('text-after-savepoint'))
-  // A portable statement is a call of advisory lock functions that the proxy runs on a separate connection, so it works
-  // anywhere.
+  // A transaction is visiting if the proxy has led it to a database that the application has not chosen. It must not use LISTEN,
+  // NOTIFY, advisory locks or local (unreplicated) tables there. The exception is a portable statement: a call of advisory lock
+  // functions that the proxy runs on a separate connection.
   const use =
     tenancy.isVisiting && !locks.isPortable(statement)
       ? localUse(statement, destinations.catalog.forSessions.localTables)

@@ -39,11 +39,15 @@ export interface KeyFunctions {
   readonly mentioned: RegExp
 }
 
-/** Nearly all statements fail this test, and are not read further. */
+/**
+ * Matches `set_config`, DISCARD ALL, RESET ALL, and SET of a name with a dot, also if a comment may hide these. Nearly all
+ * statements fail this test, and are not read further.
+ */
 const MAY_MATTER =
   /set_config|\b(?:discard|reset)\s*(?:all|\/\*|--)|\bset\s*(?:session\s*)?(?:\/\*|--|"[^".]*(?:"\s*)?\.|[\w$\x80-\xff]{1,63}\s*\.)/i
 /** How many tokens of a statement are stored. If a longer statement sets the tenant, its value is not read: it is `refused`. */
 const HEAD_TOKENS = 256
+/** Limits the custom settings, assignments and nested calls of `set_config` that are remembered for one text. */
 export const SETTINGS_MAX = 256
 /** PostgreSQL takes longer names, but they would fill the memory of the proxy. */
 export const SETTING_BYTES_MAX = 256
@@ -112,10 +116,13 @@ export function sqlEffects(
   }
   const endStatement = (): void => {
     if (head.length === 0) return
+    // The form is the tokens as one normalized line. `assignments` is undefined unless the statement is a plain SET or
+    // `set_config`.
     const form = formOf(head)
     const assignments = head.length < HEAD_TOKENS ? assignmentsOf(head, form) : undefined
     const key = keyEffect(form, assignments, calls.setsKey, names)
-    // An example is `SELECT set_config('meridian.key', lower($1), true)`, whose value can safely be asked for afterwards.
+    // The statement only sets the tenant, but to a computed value, as in `SELECT set_config('meridian.key', lower($1), true)`. It
+    // need not be refused, because the proxy can ask the database for the value afterwards.
     const isComputed = key === REFUSED && head.length < HEAD_TOKENS && onlySets(head)
     const usesRows = assignments === undefined && !WITHOUT_ROWS.test(form)
     // This statement would use rows under an unknown tenant, because the database can only be asked after the whole text.
@@ -131,6 +138,7 @@ export function sqlEffects(
     head = []
     calls = new SettingCalls(effects, names, functions)
   }
+  // Comments are read too, because one such as `meridian.key='42'` names the tenant. If its value cannot be read, it is refused.
   for (const token of sqlTokens(sql, backslashes, true)) {
     if (token.kind === 'comment') {
       const assignments = assignmentsOfComment(token.text, names)
@@ -140,6 +148,7 @@ export function sqlEffects(
     else {
       if (head.length < HEAD_TOKENS) head.push(token)
       calls.read(token)
+      // The body of a DO block is a string, which may set settings too.
       if (is(head[0], 'do') && token.kind === 'string')
         for (const inner of sqlTokens(token.text, backslashes)) calls.read(inner)
     }
@@ -152,6 +161,7 @@ export function sqlEffects(
 function onlySets([first, ...rest]: readonly SqlToken[]): boolean {
   if (!is(first, 'select')) return is(first, 'set')
   let depth = 0
+  // Drop the parentheses with their contents. What is left must be a list of calls, with at most a FROM or WHERE after it.
   const outer = rest.filter((token) => (is(token, '(') ? ++depth : is(token, ')') ? depth-- : depth) === 0)
   const call = String.raw`(?:pg_catalog\.)?set_config(?: as \S+)?`
   return new RegExp(`^${call}(?: , ${call})*(?:$| (?:from|where)\\b(?!.* (?:union|intersect|except)\\b))`).test(
@@ -191,6 +201,7 @@ function keyEffect(
   if (['reset all', 'discard all', ...names.all.map((name) => `reset ${name}`)].includes(form)) return { kind: 'reset' }
   // A SET clause of ALTER ROLE or CREATE FUNCTION does not change this session.
   if (all === undefined) return setsKey && !/^(?:alter|create) /.test(form) ? REFUSED : undefined
+  // Keep the assignments to a tenant setting, and those whose name is a parameter (has no `bytes`), which may turn out to be one.
   const assignments = all.filter(
     ({ name }) => !('bytes' in name) || names.all.includes(name.bytes?.toLowerCase() ?? ''),
   )
@@ -202,9 +213,11 @@ function keyEffect(
  * `UPDATE t SET a.b = 1`. A move then only asks the database for one more setting, and finds no value.
  */
 class SettingCalls {
+  /** The statement sets a setting that names the tenant. */
   setsKey = false
+  /** It calls a stored function that may set the tenant, or `set_config` with a name that is no literal. */
   maySetKey = false
-  /** A call for the session has a name that is no literal. */
+  /** A call of `set_config` has a name that is no literal, and may outlast the transaction. */
   hasUnnamed = false
   /** The statement sets a custom setting whose name is written out. */
   hasNamed = false
@@ -252,6 +265,7 @@ class SettingCalls {
   #note(name: string): void {
     const { settings } = this.#effects
     if (this.#names.all.includes(name)) this.setsKey = true
+    // Only custom settings have a dot in their names.
     if (!name.includes('.')) return
     this.hasNamed = true
     if (settings.size > SETTINGS_MAX || name.length > SETTING_BYTES_MAX) this.#effects.hasUnknownSetting = true

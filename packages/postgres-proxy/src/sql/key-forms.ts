@@ -27,6 +27,7 @@ const assignment = (name: string, value: Argument, isLocal: boolean): Assignment
   isLocal: literal(String(isLocal)),
 })
 
+// These patterns match a statement's form (see `formOf` below), in which `?3` stands for a literal or a parameter.
 const SET = /^set (?:(session|local) )?(\w+\.\S+) (?:to|=) (\?\d+|default)$/
 const VALUE = String.raw`(?:\?\d+|true|false|null)(?::[\w.]+)*`
 const CALL = String.raw`(?:pg_catalog\.)?set_config \( (${VALUE}) , (${VALUE}) , (${VALUE}) \)(?: as \S+)?`
@@ -42,6 +43,7 @@ export function formOf(tokens: readonly SqlToken[]): string {
     // A `sign` is punctuation. An `opaque` string has backslash escapes, and gets a form that no pattern accepts as a value.
     return kind === 'sign' ? text : kind === 'opaque' ? "'" : `?${at}`
   })
+  // Both `?3::text` and `cast(?3 as text)` become `?3:text`, and parentheses around a single argument are dropped.
   return words
     .join(' ')
     .replaceAll(' : : ', ':')
@@ -130,6 +132,7 @@ export function boundValues(bind: Buffer, types: readonly number[]): (argument: 
     if ('bytes' in argument) return argument.bytes
     const at = argument.number - 1
     const value = parameters[at]?.value?.toString('latin1', 0, VALUE_BYTES_MAX)
+    // Only a binary integer or uuid needs decoding, and none is longer than a uuid.
     if (value === undefined || parameters[at]?.isBinary !== true || value.length > UUID_BYTES) return value
     // The OID 0 means that the Parse has left the type open.
     const [type, hex] = [types[at] || argument.cast, Buffer.from(value, 'latin1').toString('hex')]

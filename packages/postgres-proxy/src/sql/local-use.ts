@@ -1,7 +1,9 @@
 import { sqlTokens } from '@meridian/postgres/statements'
 import type { Statement } from './statements.ts'
 
+/** A text without these words, and without the name of a local table, needs no closer look. */
 const WORDS: readonly string[] = ['notify', 'listen', 'advisory_']
+/** The keywords that a table's name can follow. In a FROM list, it can also follow a comma, until a word of `ENDS_FROM`. */
 const BEFORE_TABLE = new Set(['from', 'join', 'into', 'update', 'table', 'only', 'using', 'truncate', 'lock', 'copy'])
 const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returning', 'values', ';'])
 
@@ -13,7 +15,7 @@ const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returnin
  * @returns a phrase for the error message, or undefined
  */
 export function localUse({ sql, scanned }: Statement, localTables: ReadonlySet<string>): string | undefined {
-  // A worker thread has read a long text already, with this same function.
+  // `scanned` is set for a long text, which a worker thread has read already, with this same function.
   if (scanned !== undefined) return scanned.localUse
   // Most texts have none of the words, and a search is far faster than reading the tokens of a bulk statement.
   const lower = sql?.toLowerCase() ?? ''
@@ -21,6 +23,7 @@ export function localUse({ sql, scanned }: Statement, localTables: ReadonlySet<s
     return undefined
   let [last, isInFrom] = [';', false]
   for (const { kind, text } of sqlTokens(sql ?? '', false)) {
+    // A name loses its schema, punctuation (`sign`) stays, and any literal or parameter becomes `?`.
     const word = kind === 'name' ? text.slice(text.lastIndexOf('.') + 1) : kind === 'sign' ? text : '?'
     if (last === ';' && (word === 'notify' || word === 'listen')) return `uses ${word.toUpperCase()}`
     if (word === '(' && last === 'pg_notify') return 'uses NOTIFY'

@@ -25,7 +25,13 @@ export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
   ('statements made by PREPARE', exists (select from pg_catalog.pg_prepared_statements where from_sql))
 ) as state (what, found) where found`
 
-/** What keeps a session in its database, in words. @param rows the response to {@link OBSTACLES_SQL}, and maybe others */
+/**
+ * What keeps a session in its database, in words.
+ *
+ * @param rows the response to {@link OBSTACLES_SQL}, and maybe others
+ * @param watch has read the session's statements for the names of custom settings, which PostgreSQL does not list. A setting with
+ * an unknown name cannot be copied.
+ */
 export const obstaclesOf = (rows: readonly Row[], watch: StatementWatch): string[] => [
   ...(watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []),
   ...rows.flatMap(([kind, name = '']) => (kind === 'obstacle' ? name : [])),

@@ -42,7 +42,7 @@ const PLAIN: SqlShape = {
   afterEnd: undefined,
 }
 const ATOMIC: SqlShape = { ...PLAIN, isAtomic: true }
-/** The shape that is assumed for a statement whose text is not known. */
+/** The shape that is assumed for a statement whose text is not known: like a procedure, it may commit a part of its work. */
 export const UNKNOWN_SHAPE: SqlShape = { ...PLAIN, hasProcedure: true }
 
 const ROWS = /^\s*(?:select|insert|update|delete|merge|with|values|table|\()/i
@@ -56,8 +56,10 @@ const short = new Map<string, SqlShape>()
 
 /** Returns the shape of a text. @param hasBackslashes whether `standard_conforming_strings` is off */
 export function shapeOf(sql: string, hasBackslashes: () => boolean): SqlShape {
+  // The common case, a single query or data change, needs no tokens.
   const semicolon = sql.indexOf(';')
   if ((semicolon < 0 || semicolon === sql.length - 1) && ROWS.test(sql)) return ATOMIC
+  // A text with a backslash is not cached, because its meaning depends on the session's `standard_conforming_strings`.
   if (sql.length > SHORT_BYTES || sql.includes('\\')) return read(sql, hasBackslashes())
   let shape = short.get(sql)
   if (shape === undefined) {
@@ -73,6 +75,7 @@ function read(sql: string, backslashes: boolean): SqlShape {
     const isBegin = /^(?:begin|start)\b/.test(head)
     const rewinds = /^rollback (?:work |transaction )?to\b/.test(head)
     const isEnd = !rewinds && /^(?:(?:commit|end|rollback|abort)\b(?! prepared)|prepare transaction \?)/.test(head)
+    // The name after DEALLOCATE, or `all` for DEALLOCATE ALL and DISCARD ALL.
     const dropped = /^(?:discard (?=all$)|deallocate (?:prepare )?)(.+)/.exec(head)?.[1]
     const before = shape ?? PLAIN
     let { afterEnd } = before
@@ -98,7 +101,8 @@ function read(sql: string, backslashes: boolean): SqlShape {
 function* headsOf(sql: string, backslashes: boolean): Generator<string> {
   const isSingle = !sql.includes(';')
   let words: string[] = []
-  // The body of a function in SQL has semicolons, and ends with END.
+  // A semicolon between BEGIN ATOMIC and END, in the body of a function, does not end the statement. `depth` counts that block,
+  // and each CASE in it, which has an END too.
   let depth = 0
   let last = ''
   for (const { kind, text } of sqlTokens(sql, backslashes)) {

@@ -118,6 +118,8 @@ export function errorResponse(
   { code, message: text, hint, reason }: SqlError,
 ): Buffer {
   const fields = [`S${severity}`, `V${severity}`, `C${code}`, `M${text}`]
+  // `reason` is Meridian's stable name for why it refuses a statement. It travels in the DETAIL field, as `Reason:
+  // tenant-change.`
   if (reason !== undefined) fields.push(`D${reasonDetail(reason)}`)
   if (hint !== undefined) fields.push(`H${hint}`)
   const type = severity === 'WARNING' ? SERVER.notice : SERVER.error

@@ -52,6 +52,8 @@ export function disconnectedStatus(why: string, slotBytesMax: number): AgentStat
 }
 
 export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
+  // `local` is the last polled state of this database, and `assignments` are the roles that the region has given it for each
+  // shard.
   const reported = run.reported()
   const { local, assignments, limits, synchronousStandby, recorded } = reported
   const positions = positionsOf(reported)
@@ -63,12 +65,14 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   )
   /**
    * Whether the shard's commits wait for the synchronous standby. `recorded` is the global tier's record of that, in which
-   * `alone` means that the agent may have stopped the wait. `copied` is 1 once the standby's initial copy is complete.
+   * `alone` means that the agent may have stopped the wait. `copied` is 1 once the standby's initial copy is complete. That
+   * cannot be seen while the standby is `offline` (unreachable), so it then counts as complete.
    */
   const waitsForStandby = ({ replicas }: ShardPosition): boolean =>
     isSynchronous(local) &&
     recorded?.state !== 'alone' &&
     replicas.some(({ nodeId, copied, state }) => nodeId === synchronousStandby && (copied === 1 || state === 'offline'))
+  // A shard is `serving` in the database that takes its writes.
   const asynchronous =
     synchronousStandby === undefined
       ? []
@@ -84,9 +88,11 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     run.life !== undefined && nodeLeaseMs === 0 && 'the node lease has ended: the region did not renew it',
     withoutLease > 0 && `${withoutLease} of ${counted(led.length, 'shard')} led here: no valid region lease`,
     ...(local.forced ? [`the database is forced open until ${new Date(local.forced.untilMs).toISOString()}`] : []),
+    // A keyspace is one application's set of tenants. The region has assigned shards of another one than this database holds.
     ...run.foreignKeyspaces.map(
       (name) => `the keyspace ${name} is not served: this database has the tables of ${local.keyspace}`,
     ),
+    // The home is the database that writes the global rows, which belong to no tenant. Only its standbys receive them.
     ...[whyNoStandbyOfHome(reported) ?? []].flat(),
     ...obstacleNotes(reported, positions),
     ...run.notes,
@@ -106,6 +112,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
       nodeLeaseMs > 0 &&
       // No shard is waiting for the check that the database was not restored from a backup.
       heldAssignments(reported).length === 0 &&
+      // If shards are led here, at least one of them can take writes.
       (withoutLease === 0 || withoutLease < led.length),
     notes,
     badRows: run.stalls.badRows,
@@ -126,6 +133,7 @@ const NOTES_MAX = 20
 /** Lists each obstacle to replication once, with the first shard or other subject that it blocks. */
 function obstacleNotes({ obstacles }: Reported, positions: readonly ShardPosition[]): string[] {
   const ofShards = Map.groupBy(positions, ({ obstacle }) => obstacle)
+  // The obstacles that no shard reports. Their subject, `on`, is a range of tenants, or the name of an object such as a stream.
   const others = Map.groupBy(
     obstacles.filter(({ obstacle }) => !ofShards.has(obstacle)),
     ({ obstacle }) => obstacle,

@@ -54,7 +54,8 @@ function refuse(message: string): never {
 }
 
 async function readMember(name: string, db: Database): Promise<Member> {
-  // The backup may name a synchronous standby, which cannot connect yet.
+  // The backup may name a synchronous standby, which cannot connect yet. `REPAIR_SEQUENCES` recreates Meridian's unlogged
+  // sequences if the recovery has left them unreadable.
   await db.query(`set synchronous_commit = local; ${REPAIR_SEQUENCES}`)
   const state = await observe(db)
   return {
@@ -62,11 +63,13 @@ async function readMember(name: string, db: Database): Promise<Member> {
     db,
     state,
     isWaiting: (await unrecordedRestore(db)) !== undefined,
+    // `release` stores the id of the server's present start (its boot) in `prepared_in`.
     hasChosenCopies: (await value(db, `select prepared_in = ${BOOT_ID_SQL} from meridian.restore`)) === true,
   }
 }
 
 function assertSameSchema(members: readonly Member[]): void {
+  // Equal schemas have the same digests of their migrations and columns, and the same number of changes that paused all writes.
   const forms = new Set(
     members.map(({ state: { schema, columns } }) => [schema.digest, schema.freezes, columns].join()),
   )
@@ -132,6 +135,7 @@ export class RestoredDatabases {
         async ({ db }) => (await value<WantedRoles>(db, `select document -> 'wanted' from meridian.role_record`)) ?? {},
       ),
     )
+    // Each database records the roles that all should have (`wanted`). Merge these records, and leave out the dropped roles.
     const roles = [...livingRoles(mergeRoles(records)).values()]
     return roles.flatMap((role) => (role['login'] === 'true' ? (role['name'] ?? []) : [])).toSorted()
   }
@@ -140,6 +144,8 @@ export class RestoredDatabases {
   async lock(): Promise<void> {
     for (const { node, db, state } of this.#restored) {
       const isLocked = await value<boolean>(db, `select pg_try_advisory_lock(${AGENT_LOCK}, 0)`)
+      // An agent holds this lock while it runs. One that ran since `read` has recorded the restore, or changed the copies'
+      // `version`.
       if (!isLocked || !(await unrecordedRestore(db)) || (await observe(db)).version !== state.version)
         throw new MeridianError('UNAVAILABLE', `an agent or another command has begun to use ${node}. Run this again`)
     }
@@ -155,6 +161,7 @@ export class RestoredDatabases {
       for (const { gid } of await rows<{ gid: string }>(db, PREPARED)) {
         const { origin, request } = parseGid(gid)
         const asked = this.#members.find(({ node }) => node === origin)?.db
+        // `decision_for` answers `commit` only if the origin's backup has the commit of its own half.
         const decision = asked && (await value<Decision>(asked, 'select meridian.decision_for($1, $2)', [request, gid]))
         await endPrepared(db, gid, decision ?? 'rollback')
         count += 1
@@ -169,6 +176,7 @@ export class RestoredDatabases {
     // outdated copies are given up first, and a repeated run cannot prefer one of them.
     for (const { db, state } of this.#restored) {
       for (const { name } of state.streams) await stopSubscription(db, name)
+      // `durably` runs a transaction that survives a crash, and a failover inside the region.
       await durably(db, () => changeCopies(db, (now) => outdatedCopies(now, this.#newest)))
     }
     for (const { db, state } of this.#restored) {
@@ -189,7 +197,8 @@ export class RestoredDatabases {
   async release(): Promise<void> {
     for (const { db } of this.#restored)
       await durably(db, () => db.query(`update meridian.restore set prepared_in = ${BOOT_ID_SQL}`))
-    // `resumed` means that the database has passed the check for a restore. `true` accepts the loss of later writes.
+    // After each start, a database takes no writes until it is known not to have been restored. Its `standing` is then `resumed`.
+    // `rejoin` ends that wait, and `true` accepts the loss of the writes after the backup.
     for (const { db, state } of this.#restored) if (state.standing !== 'resumed') await rejoin(db, true)
     for (const { db } of this.#restored) await db.query('select pg_advisory_unlock_all()')
   }

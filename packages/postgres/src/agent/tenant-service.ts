@@ -48,9 +48,11 @@ export function failed(error: unknown): never {
 /** Creates the service. Tenants are measured for one caller at a time, to use at most one core of the database. */
 export function tenantService(current: () => AgentRun): Service {
   let last: Promise<unknown> = Promise.resolve()
+  // The description is read again only when the database's catalog has changed.
   const readTables = cachedByCatalog(describeTables)
   return implement(TenantRowsServiceDefinition, {
-    // Rows of these tenants that are no longer assigned here are deleted without the usual delay.
+    // For tenants that this region must no longer store: once they are not assigned here, their rows are deleted without the
+    // usual delay.
     expediteDeletion: async ({ keyspace, spans }) => {
       const { session, reconciler } = current()
       if (keyspace === session.state.keyspace) reconciler.forbid(spans.map(keysOfSpan))
@@ -73,9 +75,11 @@ export function tenantService(current: () => AgentRun): Service {
       const tables = await session.forSteps.use(readTables).catch(failed)
       const cascades = await session.forSteps.use(stuckLines).catch(failed)
       const { keyspace } = session.state
+      // A warning if the proxies' checks against reading missing or stale replicated rows are switched off.
       const unchecked = await session.forSteps.use((db) => uncheckedLines(db, keyspace)).catch(failed)
       const full = await session.forSteps.use(fullServerLines).catch(failed)
       const forced = await ordersKnownTo(current()).catch(failed)
+      // Set after the promotion of a physical standby, until replication works again: when the former primary last wrote.
       const promotedWallMs = unfinishedPromotion(current())
       return {
         keyspace,
@@ -85,6 +89,7 @@ export function tenantService(current: () => AgentRun): Service {
         breaches: [...full, ...breaches, ...cascades, ...unchecked],
       }
     },
+    // Lists what this database and its server have that Meridian copies to no other region.
     findLocalData: async () => ({ found: await current().session.forSteps.use(findLocalData).catch(failed) }),
     countGlobalReferences: async ({ keyspace, spans }) => {
       if (spans.length > TENANT_ORDERS_MAX)
@@ -105,6 +110,7 @@ export function tenantService(current: () => AgentRun): Service {
       if (keyspace !== request.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${keyspace}`)
       return run.session.forSteps
         .use(async (db) => {
+          // Triggers record each mixed write as a row. Folding adds these rows to the counters, so that the answer is up to date.
           await foldMixedWrites(db, keyType, isHome(run))
           return readMixedWrites(db, keyType, request)
         })
@@ -124,8 +130,10 @@ async function countReferences(
 ): Promise<GlobalReferences[]> {
   const { state, forSteps } = run.session
   if (keyspace !== state.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${state.keyspace}`)
+  // The foreign keys from global tables to tenant tables.
   const keys = await forSteps.use(readKeysToTenants)
   if (keys.length === 0) return []
+  // Polls this database. `false` leaves out the count of lost transactions. A copy describes the rows of one range of tenants.
   const { local } = await run.read(false)
   // Rows are current if this database owns them (`leading`), replicates them (`following`), or has had them since before any
   // owner was assigned (`unclaimed`). Global rows belong to the first range, which starts at the empty key.
@@ -156,11 +164,14 @@ export function mixedWriteCounter(run: AgentRun, clock: Clock, log: Logger): Wat
   const fold = async (db: Database): Promise<void> => {
     await foldMixedWrites(db, session.state.keyType, isHome(run))
     if (clock.nowMs() < expiredAtMs + EXPIRE_EVERY_MS) return
+    // The second table counts the transactions that have given a row to another tenant.
     for (const table of ['mixed_count', 'tenant_change_count'])
       await db.query(`delete from meridian.${table} where last_ms < meridian.now_ms() - ${KEPT_MS}`)
     expiredAtMs = clock.nowMs()
   }
   return {
+    // The agent calls `poll` when a mixed write was recorded (`inputs`), when the result of `memory` changes, and again after
+    // `unfinished`. `pauseMs` is the least time between polls, and `startsLater` puts that pause before the first one too.
     name: 'the mixed writes',
     inputs: ['mixedWrites'],
     memory: () => isHome(run),

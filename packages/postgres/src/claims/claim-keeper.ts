@@ -35,7 +35,7 @@ const HOME_CONNECTION = { statementTimeoutMs: PEER_MS_MAX }
 /** A failure that lasts longer than this is reported in the status. */
 const PATIENCE_MS = 30_000
 
-/** What one poll reads from the database. `../stored/claims/facts-sql.ts` has the query. */
+/** What one poll reads from the database. */
 interface Facts {
   /** A fingerprint that changes with the tables, their unique indexes and the settings of claims. */
   readonly schema: string
@@ -47,7 +47,7 @@ interface Facts {
   readonly commitObstacle: string | null
   /** A migration has paused the writes. */
   readonly isPaused: boolean
-  /** Whether the database owns tenants, and may write all of them now: none is frozen, and no write lease has ended. */
+  /** Whether the database owns tenants, and may write all of them now: none is paused for a move, and no lease has ended. */
   readonly isOwner: boolean
   readonly isHome: boolean
   /** The node from which this database replicates the global rows, if any. */
@@ -57,8 +57,9 @@ interface Facts {
   /** The indexes that were written without their claims since the last poll. */
   readonly written: readonly string[]
   /**
-   * For each claimed index, a text that changes with its definition and its trigger. It changes once more when the
-   * transactions have ended that were writing before the index was claimed.
+   * For each claimed index, a text that changes with its definition and its trigger. It changes once more when the transactions
+   * have ended that were writing before the index was claimed. Its first word is `since`, the ID of the transaction that began to
+   * claim the index.
    */
   readonly versions: Readonly<Record<string, string>>
 }
@@ -67,14 +68,17 @@ interface Facts {
 const FACTS = `with noted as (delete from meridian.unclaimed_write returning relation)
 ${claimFactsSql('array(select name from meridian.claimed_index c where exists (select from noted n where n.relation in (0, c.relation)))')}`
 
-/** A transaction that stays prepared at the home may yet commit claims, also for rows that a takeover has lost. */
+/**
+ * Whether one of Meridian's two-phase commits has stayed prepared at the home for long. It may yet commit claims, also for rows
+ * that a takeover has lost, so no repair is final meanwhile.
+ */
 const IN_DOUBT = `select exists (select from pg_prepared_xacts
   where database = current_database() and starts_with(gid, '${GID_PREFIX}') and prepared < now() - interval '2 s')`
 /** Returns the remedy for a setting that keeps a database from committing claims in two phases, or NULL. */
 const OBSTACLE = `select meridian.mixed_obstacle('meridian.claim')`
 const STORE_OBSTACLE = 'update meridian.claim_settings set commit_obstacle = $1'
 
-/** The indexes that have claims, found without reading all claims. */
+/** The indexes that have claims. The recursion skips from one name to the next, so it does not read all claims. */
 const WITH_CLAIMS = `with recursive found (name) as (select '' collate "C"
   union all select (select min(index_name) from meridian.claim where index_name > name) from found where name is not null)
   select name from found where name <> ''`
@@ -110,17 +114,25 @@ export class ClaimKeeper {
     return [...this.#duplicates.values(), ...this.#unprotected, isLasting ? text : undefined]
   }
 
+  /**
+   * Whether any database is in synchronous mode, in which its commits wait for a standby in another region. The `state` of a peer
+   * is an object if its last poll has succeeded, and otherwise the text of the error.
+   */
   get #hasSynchronous(): boolean {
     const { session, peers } = this.#options
     return [session, ...peers.values()].some(({ state }) => typeof state === 'object' && isSynchronous(state))
   }
 
-  /** The agent calls `poll` when the digest named in `inputs` changes, and repeats it for as long as it returns `unfinished`. */
+  /**
+   * The agent calls `poll` when something changes in the database that concerns claims (`inputs`), and repeats it after
+   * `unfinished`.
+   */
   readonly watch: Watch = {
     name: 'the claims',
     inputs: ['claims'],
-    // The poll also runs when this text changes, which it does when a peer restarts (has a new boot) or switches synchronous mode.
-    // Either can give the home an obstacle to committing claims. Synchronous mode is one only for a home with the schema of 0.7.0.
+    // The poll also runs when this text changes. It does when a peer restarts (has a new entry in `boots`), is allowed to write
+    // again after that (`standing`), or switches synchronous mode. These can change whether the home is able to commit claims.
+    // Synchronous mode prevents that only at a home with the schema of release 0.7.0.
     memory: () =>
       [...this.#options.peers.values()]
         .map(
@@ -159,6 +171,7 @@ export class ClaimKeeper {
     if (facts === undefined) return false
     for (const index of facts.written) this.#due.add(index)
     if (facts.isPaused) return false
+    // In synchronous mode, a wait for a locked claim can deadlock across regions. This tells the triggers to wait only briefly.
     await db.query(STORE_HAS_SYNCHRONOUS, [this.#hasSynchronous])
     if (facts.wasOn === null) await this.#inheritSettings(db, signal)
     if (facts.schema !== this.#schema || facts.written.length > 0) {
@@ -169,6 +182,7 @@ export class ClaimKeeper {
     }
     if (!facts.isOwner) {
       this.#duplicates.clear()
+      // With claimed indexes and ranges of tenants (`fenceRows`), the database is only waiting to write again, so keep polling.
       return Object.keys(facts.versions).length === 0 || this.#options.session.state.fenceRows.length === 0
     }
     await this.#findDue(db, facts)
@@ -180,6 +194,7 @@ export class ClaimKeeper {
   /** This database is the home: it generates the key of the hashes if there is none, and repairs its claims locally. */
   async #workAtHome(db: Database, facts: Facts): Promise<void> {
     if (facts.commitObstacle !== null) await db.query(STORE_OBSTACLE, [null])
+    // The key is stored as a claim with an empty index name, so that it replicates and fails over with the claims.
     if (!facts.hasKey)
       await db.query(`insert into meridian.claim select '', gen_random_uuid() where ${HASH_KEY} is null`)
     if (this.#due.size > 0) await this.#repair(db, db, facts)
@@ -221,7 +236,8 @@ export class ClaimKeeper {
 
   async #repair(db: Database, home: Database, { versions }: Facts): Promise<void> {
     const isInDoubt = await value<boolean>(home, IN_DOUBT)
-    // Wait until this database has replicated all that the home has committed so far.
+    // Wait until this database has replicated all that the home has committed so far. `ask_readers` makes the home's subscribers
+    // confirm their positions at once, and `await_readers` waits for the confirmation of this one.
     if (home !== db) {
       await home.query('select meridian.ask_readers()')
       if (!(await value(home, 'select meridian.await_readers($1)', [this.#options.session.state.node])))
@@ -233,6 +249,7 @@ export class ClaimKeeper {
       else this.#duplicates.set(index, this.#duplicates.has(index) ? duplicateText(index, repaired) : undefined)
       // An index stays due until a pass finds nothing to change and no duplicate.
       if (isInDoubt || repaired.changes + repaired.duplicates > 0) continue
+      // The comparison of `since` keeps an index unfilled if it was defined anew during the repair.
       await db.query(
         `update meridian.claimed_index set is_filled = true where name = $1 and since::text = split_part($2, ' ', 1) and not is_filled`,
         [index, versions[index]],

@@ -65,9 +65,13 @@ const REQUESTED = `select claim from (
     where vote = 'yes' and (outcome <> 'aborted' or outcome is null and change -> 'new' <> 'null')
     order by key ->> 'index_name', key ->> 'hash', coalesce((document ->> 'submitted_ms')::bigint, at_ms) desc) latest
   where claim <> 'null'`
-/** Whether a database has deleted a request that ended after $1. An agent of 0.7.0 deletes its claims at once. */
+/**
+ * Whether a database may have deleted a request that ended after $1. The sequence `mixed_forgotten` holds the time up to which
+ * its agent has deleted requests. An agent of release 0.7.0 instead empties a request's `document`, with its claims, at once.
+ */
 const HAS_FORGOTTEN = `select pg_sequence_last_value(to_regclass('meridian.mixed_forgotten')) > $1
   or exists (select from meridian.mixed_request where vote = 'yes' and document is null and at_ms > $1)`
+/** The unique indexes that have claims. `value_sql` is the expression that gives a row's unique value as text. */
 const INDEXES = `select name, relation::text, tenant_column as column, value_sql as sql
   from meridian.claimed_index join meridian.listed_table using (relation)`
 const INSERT = `insert into meridian.claim (index_name, hash, tenant)
@@ -81,6 +85,7 @@ const REASSIGN = `update meridian.claim c set tenant = given.tenant, stamp = def
   from jsonb_populate_recordset(null::meridian.claim, $1) given
   where (c.index_name, c.hash) = (given.index_name, given.hash) and c.tenant is distinct from given.tenant`
 
+/** The tenants that a database owns. */
 const owned = ({ copies }: DatabaseState): KeyRange[] => union(copies.filter(({ state }) => state === 'leading'))
 
 type ClaimedIndex = Readonly<Record<'name' | 'relation' | 'column' | 'sql', string>>
@@ -102,9 +107,11 @@ export class LostClaims {
   constructor(parts: MixedParts) {
     this.#parts = parts
     this.#sleep = new InterruptibleSleep(parts.clock)
+    // The database sends a NOTIFY when a doubt is recorded, or the state of a copy changes.
     parts.session.onNews(() => this.#sleep.interrupt())
   }
 
+  /** The warning for `meridian status`, if a doubt lasts. */
   get note(): string | undefined {
     const { why, sinceMs = Infinity } = this.#failure ?? {}
     if (this.#parts.clock.nowMs() - sinceMs < REPORT_AFTER_MS) return undefined
@@ -138,7 +145,8 @@ export class LostClaims {
   async #end(doubt: ClaimDoubt, signal: AbortSignal): Promise<void> {
     const { self, session, peers, clock, log } = this.#parts
     const local = await session.observe()
-    // The doubt is recorded just before the ownership. It is obsolete once another database is the home.
+    // `atHome` finds the copy that has the claims. A doubt is recorded just before this database becomes the home (`leading`). If
+    // the copy is `following`, another database has become the home since, and the doubt is simply deleted.
     const state = atHome(local, local.copies)?.state
     if (state !== 'leading' && state !== 'following') throw new MeridianError('UNAVAILABLE', 'it is not the home yet')
     if (state === 'leading') {
@@ -150,6 +158,7 @@ export class LostClaims {
       )
       if (missed.length > 0 && clock.nowMs() - (this.#failure?.sinceMs ?? 0) < SILENCE_MS_MAX)
         throw new MeridianError('UNAVAILABLE', `it waits for an answer or a takeover of ${missed.join(' and ')}`)
+      // `forSteps` is a pool of connections to this database. A peer's `silence` aborts the fetch when a poll of that peer fails.
       const results = await Promise.allSettled([
         session.forSteps.use((db) => this.#fetchFrom(self, db, doubt)),
         ...asked.map(([node, { address, silence }]) =>
@@ -176,6 +185,7 @@ export class LostClaims {
     const local = session.state
     const states = [local, ...[...peers.values()].flatMap(({ state }) => (typeof state === 'object' ? state : []))]
     if (sinceMs === null || minus([EVERY_KEY], union(states.flatMap(owned))).length === 0) return []
+    // The time of the last heartbeat that the permanent (steady) subscription to this node has brought.
     const lastMarkMs = (node: string): number => markOf(local, steadyFrom(local, nodeId(node))?.name)?.wallMs ?? sinceMs
     return silent.filter((node) => node !== takenAt?.node && sinceMs - lastMarkMs(node) < LONG_DOWN_MS)
   }
@@ -209,9 +219,13 @@ export class LostClaims {
     }
     const keysToRead = (): KeyRange[] => union([...contenders, ...this.#keysToRead(node, doubt, hasForgotten)])
     const keys = keysToRead()
+    // A claim holds a keyed hash of its value, so the other database needs the home's secret key. To keep that key out of the
+    // server's log, `seal` encrypts it for this session, and the SQL of `unsealed` decrypts it inside the query.
     const hashKey = await home.use((own) => value<string>(own, `select ${HASH_KEY}`))
     const sealedKey = keys.length > 0 && hashKey !== undefined ? await seal(db, hashKey) : undefined
     for (const index of sealedKey === undefined ? [] : await rows<ClaimedIndex>(db, INDEXES)) {
+      // The cursor gives the claim that each row of these tenants should have, and whether that database owns the tenant
+      // (`claims_for`). The fixed `intervalstyle` makes equal values give equal texts, and so equal hashes.
       const condition = rangesCondition(keyType, index.column, keys)
       await db.query(
         `begin; set local intervalstyle = postgres; set local idle_in_transaction_session_timeout = ${PEER_MS_MAX}`,
@@ -236,7 +250,8 @@ export class LostClaims {
       }
       await db.query('commit')
     }
-    // The agent there then deletes the claims whose rows are gone.
+    // This notes that any table (0) may differ from its claims. The agent there then compares them, and deletes the claims whose
+    // rows are gone.
     await db.query('select meridian.note_unclaimed(0)')
     return written
   }
@@ -253,23 +268,31 @@ export class LostClaims {
     const copies = state.copies.filter((copy) => copy.state !== 'void')
     if (tenant !== null) return common([spanOfTenant(state.keyType, tenant)], owned(state))
 
-    // Whether rows that were replicated up to the position `at` may lack claims. Rows of the former home may if they are later than
-    // `takenAt`. Rows of another database may if it is silent, so that its requests cannot be read, unless it had stopped writing
-    // there (a barrier), as for a planned move. Marks are numbered per database, so the comparison ignores the ranges' generations.
+    // Whether rows that were replicated from the node `at.node`, up to the position `at`, may lack claims.
+    // - Rows of the former home may if they are later than `takenAt`, because this database has its claims only up to there.
+    //   `isBefore` would first compare `generation`, a range's count of its changes of owner. The two positions may be of
+    //   different ranges, so that is made equal, and only the numbers of their marks and their LSNs decide.
+    // - Rows of another database may if it is silent, so that its requests cannot be read. They do not if it had stopped writing
+    //   at that position (a `barrier`), as for a planned move.
     const mayBeUnclaimed = (at: Position | undefined): boolean =>
       at !== undefined &&
       (at.node === takenAt?.node
         ? isBefore(takenAt, { ...at, generation: takenAt.generation })
         : at.barrier === undefined && typeof peers.get(at.node)?.state === 'string')
-    // The database owns these rows, and has deleted their requests, wrote them as the home, or took such rows over (`history`).
+    // Rows that the database owns must be read in three cases: it has deleted their requests, it is the former home and so wrote
+    // them without requests, or it took over rows that may lack claims. `history` has the position reached from each former
+    // owner.
     const isSuspect = (copy: FilledCopy): boolean =>
       copy.state === 'leading' &&
       (hasForgotten || node === takenAt?.node || Object.values(copy.history).some(mayBeUnclaimed))
-    // A standby may yet take over. While it follows the former home, it has rows beyond its last mark.
+    // Rows that the database does not own matter too, because it may yet take them over as a standby, and they then need claims.
+    // They must be read if their position says so, or if it still follows the former home, since it then has rows beyond its last
+    // mark.
     const maySurvive = (copy: FilledCopy): boolean =>
       copy.state !== 'leading' &&
       ((copy.state === 'following' && copy.source === takenAt?.node && node !== self) ||
         mayBeUnclaimed(positionOf(state, copy)))
+    // No standby's rows are needed for tenants that this database, the new home, already owns.
     return union([...copies.filter(isSuspect), ...minus(copies.filter(maySurvive), owned(session.state))])
   }
 }

@@ -27,13 +27,19 @@ export interface ClaimState {
   readonly state: 'claimed' | 'filling' | 'exempt' | 'off' | 'unprotected'
   /** Why an index is `unprotected`, or `exempt` without the operator's choice. */
   readonly reason: string | null
-  /** It is a primary key of type uuid, which new keyspaces exempt by default. */
+  /** It is a primary key of type uuid. A new keyspace (one application's set of tenants) exempts those by default. */
   readonly isUuidKey: boolean
 }
 
 /**
  * One {@link ClaimState} for each spanning index, a unique index in which rows of different tenants can conflict. `reason` is the
  * first of these that applies: the index cannot be claimed, there is no global table, or a setting prevents two-phase commit.
+ *
+ * - A global table belongs to no tenant, so its `tenant_column` is empty.
+ * - `exempt_names` lists all exempt indexes. `with_successors` gives the operator's choices, and the indexes that have replaced
+ *   those. So an exempt index that it lacks is a uuid key.
+ * - `is_on` is NULL if claims were never switched on or off.
+ * - `is_filled` means that the existing values have their claims. A database without tenants (`meridian.shard`) need claim none.
  */
 const STATES = `select name as index, state, case when state = 'unprotected' then reason
       when state = 'exempt' and name <> all((select meridian.with_successors((select exempt from meridian.claim_settings)))::text[])

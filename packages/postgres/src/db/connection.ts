@@ -67,11 +67,13 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
         return await logIn(address, { ...place, password, ssl }, options)
       } catch (error) {
         failures.push(error)
-        // Only a server without TLS, or its pg_hba.conf, leads to the second attempt. A bad certificate does not.
+        // Only a server without TLS, or a rejection by its pg_hba.conf (28000), leads to the second attempt. A bad certificate
+        // does not.
         if (codeOf(error) !== '28000' && !messageOf(error).includes('does not support SSL')) break
       }
     }
   }
+  // `distrustText` explains why a server's certificate is not trusted, and is undefined for any other error.
   const reasonOf = (error: unknown): string =>
     distrustText(String(codeOf(error)), (address.sslrootcert ?? 'system') !== 'system') ??
     (messageOf(error) || String(codeOf(error)))
@@ -102,6 +104,7 @@ interface Attempt {
   readonly ssl: ConnectionOptions | false
 }
 
+/** The TLS options to try in turn. As in libpq, `prefer` falls back to plain text, and `allow` to TLS. */
 async function tlsAttempts(address: DatabaseAddress, host: string): Promise<Attempt['ssl'][]> {
   const tls = await tlsOf(address, host)
   if (tls !== false && address.sslmode === 'prefer') return [tls, false]
@@ -177,7 +180,7 @@ async function openSession(
   })
   try {
     await (binding === 'require' ? connectWithChannelBinding(client) : client.connect())
-    // An older server refuses a login that names this setting.
+    // `transaction_timeout` is set after the login, because a server before version 17 refuses a login that names it.
     const required = major >= 17 && !options.plain ? ['set transaction_timeout = 0'] : []
     required.push(...afterLogin.map(([name, text]) => `set ${name} = ${quoteText(text)}`))
     const run = async (statements: readonly string[]): Promise<void> => {
@@ -218,6 +221,7 @@ export async function passwordOf(address: DatabaseAddress): Promise<string | und
   const given = typed?.servicePassword(user) ?? process.env['PGPASSWORD']
   if (given || typed?.passfile === undefined) return given
   const { passfile } = typed
+  // The line for the typed database also serves a connection to another one, such as the connection that creates it.
   return [...new Set([address.database, typed.database])]
     .flatMap((database) => hosts.map((place) => passwordIn(passfile, { ...place, database, user })))
     .find((password) => password !== undefined)
@@ -274,6 +278,7 @@ export async function tlsOf(address: DatabaseAddress, host: string): Promise<Con
     // PostgreSQL's own minimum. The default in Meridian's processes is 1.3.
     minVersion: 'TLSv1.2',
     ...(isIP(host) === 0 ? {} : { host }),
+    // As in libpq, naming a CA makes any mode verify the certificate, and only `verify-full` checks the host name.
     rejectUnauthorized: sslmode.startsWith('verify-') || sslrootcert !== undefined,
     ...(sslmode === 'verify-full' ? {} : { checkServerIdentity: () => undefined }),
     ...(sslrootcert === undefined

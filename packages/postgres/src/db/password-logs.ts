@@ -61,8 +61,9 @@ export async function withoutPasswordLogs<T>(db: Database, work: () => Promise<T
   }
 }
 
+/** The custom setting in which a session keeps its one-time pad. */
 const PAD = 'meridian.pad'
-/** Stores $1 random bytes in the session, as hex, and returns them. */
+/** Stores $1 random bytes in the session, as hex, and returns them. Hashed random uuids supply them, 32 at a time. */
 const NEW_PAD = `select set_config('${PAD}', left(string_agg(encode(sha256(uuid_send(gen_random_uuid()) || uuid_send(gen_random_uuid())), 'hex'), ''), 2 * $1::int), false)
   from generate_series(0, $1::int / 32)`
 
@@ -73,7 +74,10 @@ export async function seal(db: Database, text: string): Promise<string> {
   return Buffer.from(bytes.map((byte, at) => byte ^ pad.readUInt8(at))).toString('hex')
 }
 
-/** SQL for the XOR, as `bytea`, of two hex texts of equal length. It is an expression, because it must work before `install`. */
+/**
+ * SQL for the XOR, as `bytea`, of two hex texts of equal length. `substr` drops the 4 bytes of length that `varbit_send` puts
+ * first. It is no stored function, because it must work before Meridian is installed in the database.
+ */
 export const xorSql = (a: string, b: string): string =>
   `substr(varbit_send(('x' || ${a})::varbit # ('x' || ${b})::varbit), 5)`
 
@@ -81,7 +85,10 @@ export const xorSql = (a: string, b: string): string =>
 export const unsealed = (sealed: string): string =>
   `convert_from(${xorSql(`${sealed}::text`, `current_setting('${PAD}')`)}, 'UTF8')`
 
-/** Runs statements that hold passwords, in one transaction. An error has neither their text nor a detail. It needs no installation. */
+/**
+ * Runs statements that hold passwords, in one transaction. An error is raised again with only its SQLSTATE and message, because
+ * its context or detail could show a password. This works before Meridian is installed in the database.
+ */
 export function executeSecretly(db: Database, statements: readonly string[]): Promise<void> {
   return withoutPasswordLogs(db, async () => {
     const sealed = await seal(db, JSON.stringify(statements))

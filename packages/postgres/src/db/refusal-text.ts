@@ -15,7 +15,10 @@ export interface RefusalText {
   readonly when: string
   readonly message: string
   readonly hint?: string
-  /** The cause that `meridian status` shows in every region. It is needed if the message may name a tenant. */
+  /**
+   * Stands for the message in `meridian status`. It is needed if the message may name a tenant, because all regions see that
+   * status.
+   */
   readonly withoutTenants?: string
   /** For the reference page: what to do, in Markdown. It is needed if the hint is missing or has placeholders. */
   readonly remedy?: string

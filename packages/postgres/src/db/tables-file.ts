@@ -38,9 +38,9 @@ export interface Tables {
   readonly setting?: string
   /** The unique indexes whose values are not claimed (`exempt`), and those that are claimed against the default (`include`). */
   readonly claims?: { readonly exempt: readonly QualifiedName[]; readonly include: readonly QualifiedName[] }
-  /** Never in the file. Tombstones of deleted global rows are streamed, as one more global table. */
+  /** Never in the file. Whether {@link TOMBSTONES} is streamed, as one more global table. */
   readonly hasTombstones?: boolean
-  /** Never in the file. The claims of unique values are streamed, as one more global table. */
+  /** Never in the file. Whether {@link CLAIMS} is streamed, as one more global table. */
   readonly hasClaims?: boolean
 }
 
@@ -50,7 +50,7 @@ export const TOMBSTONES: QualifiedName = { schema: 'meridian', name: 'tombstone'
 /** The table that reserves each unique value for one tenant in all regions. */
 export const CLAIMS: QualifiedName = { schema: 'meridian', name: 'claim' }
 
-/** The tables that are fenced and streamed. A global one has the column {@link NO_TENANT}. */
+/** The tables that are fenced and streamed. For a global one, the name of the tenant column is empty ({@link NO_TENANT}). */
 export const copiedTables = ({
   tables,
   global = [],
@@ -98,6 +98,7 @@ export const tablesFile: z.ZodType<Tables> = z
         return z.NEVER
       }
     }),
+    // The tenant column of each table that does not name its own.
     column: name,
     tables: z
       .array(z.preprocess(expanded, z.strictObject({ ...place, column: name.optional(), via: name.optional() })))

@@ -16,7 +16,6 @@ import { shownText } from './seen.ts'
 // Predicts for `meridian postgres inspect` which of an application's statements would stop working once its tenants are spread
 // over regions. It runs the proxy's analyzer and routing function over `pg_stat_statements`. A statement's need is what it
 // requires of the placement of tenants: `select * from jobs for update`, for example, needs one database to own them all.
-// `need.ts` lists the needs.
 //
 // A tenant's owner is the one database that may write it. A restriction keeps a tenant's rows out of some regions. A shape is a
 // statement's text without its literals, and its `reach` is `none` if it uses no tenant table.
@@ -80,13 +79,18 @@ const NAMED_BY_PARAMETER = /(?<=^\s*prepare\s+transaction\s+)\$1/i
 /** The extension counts an EXECUTE under the text of its PREPARE. */
 const PREPARED = /^\s*prepare\s+(?!\s|transaction\s*')((?:"[^"]*")+|[^\s(]+)/i
 
-/** Meridian's schema, or one of the objects that it creates elsewhere, such as the publication of a trial. */
+/**
+ * Meridian's schema, or one of the objects that it creates elsewhere, such as a test publication of `meridian postgres check`.
+ */
 const OWN_OBJECT = /\bmeridian"?\.|\bschema meridian\b|\bmeridian_check_|^listen meridian_/
 const DDL = /^\s*(?:create|alter|drop|grant|revoke|comment|do)\b/i
 
 const UNPARSED_SHOWN_MAX = 5
 
-/** Describes the settings of this session, and of any role in this database, with which statements go unrecorded. */
+/**
+ * Describes the settings of this session, and of any role in this database, with which statements go unrecorded. The pattern
+ * matches `off`, `no`, `none`, `false` and `0`.
+ */
 async function hidingSettings(db: Database): Promise<string[]> {
   const found = await rows<{ name: string; setting: string; role: string | null }>(
     db,
@@ -121,8 +125,8 @@ function unparsedNotes(texts: ReadonlySet<string>): string[] {
 }
 
 /**
- * The OID of the agent's role, if Meridian has created it or its name says so. Any other owner of the schema `meridian` may be
- * a role that the application uses too.
+ * The OID of the agent's role, if Meridian has created it or its name says so. Any other owner of the schema `meridian` may be a
+ * role that the application uses too. The agent is Meridian's process beside the database, and its statements are left out.
  */
 async function agentRoleOf(db: Database): Promise<number | undefined> {
   const sql = `select nspowner from pg_namespace where nspname = 'meridian' and ($1 or pg_get_userbyid(nspowner) ~ '^meridian(_|$)')`
@@ -172,6 +176,7 @@ async function readHistory(db: Database): Promise<History> {
       unknown: unknown.filter((text) => text !== false),
     }
   } catch (error) {
+    // These SQLSTATEs mean that the library is not loaded, that an old version lacks a column, and that a privilege is missing.
     const remedies: Record<string, string> = {
       '55000': `${PRELOAD}, ${THEN_RUN}`,
       '42703': 'Run "alter extension pg_stat_statements update"',
@@ -183,11 +188,16 @@ async function readHistory(db: Database): Promise<History> {
   }
 }
 
-/** Returns the indexes that would confine a statement that compares a unique column by `upper` or `lower`. */
+/**
+ * Returns the indexes with which a statement that compares a unique column by `upper` or `lower` could find its tenant.
+ * `probePlan` is set if the statement's values name no tenant, and has its conditions (`filter`) for each mention (use) of a
+ * table.
+ */
 function missingIndexes({ probePlan }: StatementAnalysis, catalog: Catalog): string[] {
   return (probePlan?.uses ?? []).flatMap(({ table, tenant, pins, filter }) => {
-    // A table with `pins` is confined to certain tenants already. `ofColumn` below is the function, `upper` or `lower`.
+    // Skip a table that has no tenant column, or whose tenants the statement names already (`pins`).
     if (tenant === undefined || pins !== undefined || filter.kind !== 'and') return []
+    // `keys` are the columns that are unique by themselves. `ofColumn` is the function around a column, `upper` or `lower`.
     const keys = catalog.tables.get(table.name)?.find(({ stored }) => stored.schema === table.schema)?.keys
     return filter.parts.flatMap((part) =>
       part.kind === 'comparison' && part.operator === '=' && part.ofColumn && keys?.has(part.column)
@@ -200,7 +210,11 @@ function missingIndexes({ probePlan }: StatementAnalysis, catalog: Catalog): str
 /** Whether the proxy can still serve a statement in a database that lacks tenants, by forwarding it or by asking all owners. */
 const isServed = ({ route }: RankedStatement): boolean => route === 'forwarded' || route === 'probed'
 
-/** Reads `pg_stat_statements` and the catalog, and changes nothing. @param tables the kinds that the tables will have */
+/**
+ * Reads `pg_stat_statements` and the catalog, and changes nothing.
+ *
+ * @param tables which tables will belong to tenants, and which will be global. Meridian need not be installed yet.
+ */
 export async function forecast(db: Database, tables: Parameters<typeof parseCatalog>[1]): Promise<Forecast> {
   const { statements, since, unknown: unseen } = await readHistory(db)
   const judged: { analysis: StatementAnalysis; calls: number }[] = []
@@ -212,14 +226,16 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     for (const { query, calls } of statements) {
       const { analysis } = analyzer.analyze(query.replace(NAMED_BY_PARAMETER, `''`))
       if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query)) continue
-      // The proxy sends statements of its own in the application's sessions, and a script of a command may lack the mark.
+      // Not all of Meridian's statements have the comment that `isMarked` looks for: the proxy's do not, and a setup script's may
+      // not. So also skip those that name one of its objects, if they are DDL or use none of the application's tables.
       if (OWN_OBJECT.test(query) && (analysis.touches.size === 0 || DDL.test(analysis.shape))) continue
       if (analysis.isUnparsed === true && /\$\d/.test(analysis.shape)) {
         unparsed.add(shownText(analysis.shape))
         continue
       }
       for (const sql of missingIndexes(analysis, catalog)) indexes.add(sql)
-      // The calls of a PREPARE are those of its EXECUTEs, so it is analyzed with an EXECUTE appended.
+      // The calls of a PREPARE are those of its EXECUTEs, so it is analyzed with an EXECUTE appended. It keeps its own text, and
+      // its own list of the features that databases do not share (`perDatabase`).
       const prepared = PREPARED.exec(analysis.shape)?.[1]
       const run = prepared
         ? {
@@ -231,6 +247,7 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
       if (run.reach !== 'none' || needsOf(run).length > 0) judged.push({ analysis: run, calls })
     }
   }
+  // Lists the statements for which `describe` has an entry, and sums the calls of those with the same text and need.
   const ranked = (
     describe: (analysis: StatementAnalysis) => readonly Pick<RankedStatement, 'need' | 'why' | 'route'>[],
   ): RankedStatement[] => {
@@ -255,7 +272,11 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
       : unknown,
     calls: judged.reduce((sum, { analysis, calls }) => sum + (analysis.reach === 'none' ? 0 : calls), 0),
     since,
+    // `one-owner`: one database must own all tenants. `tenant-at-home`: the statement's tenant must not move.
+    // `rows-of-one-owner`: it may write any tenant, but the rows that it finds must have one owner.
     refusedAfterMove: having('one-owner', 'tenant-at-home', 'rows-of-one-owner'),
+    // `complete-copy`: its database must have a copy of all tenants. `row-in-copy`: it must have the rows that the statement
+    // uses.
     refusedAfterRestriction: having('rows-of-one-owner', 'complete-copy', 'row-in-copy').filter(
       (each) => !isServed(each),
     ),

@@ -59,8 +59,8 @@ export interface Needed {
 }
 
 /**
- * Some other tenant has moved to another region. `own` is the session's database, and `complete` lists the databases that have a
- * copy of all tenants.
+ * Some other tenant has moved to another region. A placement names the owner of the statement's tenant (`tenantAt`), the home,
+ * and the databases that have a copy of all tenants (`complete`). `own` is the session's database, and `other` the second one.
  */
 const SPLIT: Placement = { tenantAt: 'own', homeAt: 'own', complete: ['own', 'other'] }
 /** The statement's tenant has moved. */
@@ -96,6 +96,7 @@ export function needsOf(
  */
 function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): Needed[] {
   const { hasTenant } = circumstances
+  // `bySettings` is the narrower reach that holds once the session has set its tenant, as under row-level security.
   const narrowed = hasTenant ? { ...analysis, ...analysis.bySettings } : analysis
   const alone = (placement: Placement): Outcome => tryOut(analysis, { ...circumstances, bond: undefined }, placement)
   const afterSplit = alone(SPLIT)
@@ -105,7 +106,9 @@ function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): N
 
   const needs: Needed[] = []
   const ofRows = needOfRows(narrowed, hasTenant, (placement) => tryOut(analysis, circumstances, placement))
+  // A session with a tenant follows it, so the move shows only as the session's being outside its proxy's region.
   const afterMove = alone(hasTenant ? { ...SPLIT, isOutsideRegion: true } : MOVED)
+  // Without a session's tenant, `rows-of-one-owner` already says that a move can break the statement.
   if (afterMove.isRefused && (hasTenant || ofRows?.need !== 'rows-of-one-owner'))
     needs.push({ need: 'tenant-at-home', why: useIn(afterMove) ?? whyTenantAtHome(narrowed) })
   if (ofRows !== undefined) needs.push(ofRows)
@@ -119,9 +122,13 @@ function needOfHome(
   needsOneOwner: boolean,
   tryIn: (placement: Placement) => Outcome,
 ): Needed[] {
+  // If the statement needs one owner, `ownsAll` grants that, so that only the place of the home can cause a refusal.
   const outcome = tryIn({ ...SPLIT, homeAt: 'other', ownsAll: needsOneOwner })
   if (!outcome.isRefused) return []
+  // A statement that works when its tenant is at the same remote home needs only the two together, and not `at-home`.
   if (!hasTenant && !needsOneOwner && !tryIn({ ...MOVED, homeAt: 'other' }).isRefused) return []
+  // `regional` says what ties the statement to its session's database, such as `uses NOTIFY`, and `homeOnly` what ties it to the
+  // home.
   const why = [regional, homeOnly ?? 'writes or locks global rows'].filter(Boolean).join(', and ')
   return [{ need: hasTenant ? 'owner-at-home' : 'at-home', why: useIn(outcome) ?? why }]
 }
@@ -133,6 +140,8 @@ function needOfRows(
   tryIn: (placement: Placement) => Outcome,
 ): Needed | undefined {
   const { reach, why = 'reads rows of any tenant' } = analysis
+  // No copy is needed without a tenant table. In a session with a tenant, none is needed either unless the statement may read
+  // others.
   if (reach === 'none' || (hasTenant && (reach !== 'open' || analysis.onlyInserts === true))) return undefined
   // Probes must serve the statement when no database has all rows. A session's own tenant is in its own database.
   const isProbed = (): boolean =>
@@ -140,14 +149,18 @@ function needOfRows(
   if (mayWriteSeveralTenants(analysis))
     return { need: 'rows-of-one-owner', why, route: isProbed() ? 'probed' : undefined }
 
+  // The session's database lacks some tenants. The statement's tenant is owned there in the first trial, and elsewhere in the
+  // second. `needsOthers` means that the statement ran, but had to be forwarded, or other databases had to be asked for its rows.
   const ofLocalTenant = tryIn({ ...SPLIT, complete: ['other'] })
   const ofRestrictedTenant = tryIn({ ...MOVED, complete: ['other'] })
   if (ofLocalTenant.isRefused || ofLocalTenant.needsOthers === true) {
+    // `targetPins` name the tenants that the statement writes or locks, if only its reads are open. It then runs at their owner.
     const runsAtOwner = !ofRestrictedTenant.isRefused || (hasTenant && analysis.targetPins !== undefined)
     const route = !runsAtOwner ? undefined : ofLocalTenant.isRefused ? 'owner' : 'forwarded'
     return { need: 'complete-copy', why, route: isProbed() ? 'probed' : route }
   }
   const { isRefused, needsOthers } = ofRestrictedTenant
+  // There is no need if the statement does without the copy, or if the move alone breaks it, even with a complete copy.
   if (!(isRefused || needsOthers === true) || tryIn(MOVED).isRefused) return undefined
   return { need: 'row-in-copy', why: whyRowInCopy(analysis), route: isRefused ? undefined : 'forwarded' }
 }
@@ -155,7 +168,9 @@ function needOfRows(
 /** Whether a statement may write tenants of two owners, which a database refuses. Only the rows that it finds can tell. */
 function mayWriteSeveralTenants(analysis: StatementAnalysis): boolean {
   const { reach, writes, targetPins, copyTenant, insertsOneRow } = analysis
+  // Not if values name the written tenants (`targetPins`), and not for a COPY FROM (`copyTenant`), which has its own need.
   if (reach !== 'open' || !writes.has('tenant') || (targetPins ?? copyTenant) !== undefined) return false
+  // One row has one owner. So, most likely, have rows to which global rows lead by ids or unique values (the selection `local`).
   return insertsOneRow !== true && selectionOf(analysis) !== 'local'
 }
 
@@ -165,6 +180,10 @@ function useIn({ refusal }: Outcome): string | undefined {
   return use === 'schema' ? `${USES.schema} without meridian schema run` : use && USES[use]
 }
 
+/**
+ * `unproven` describes something that is not known to work on a copy, `ownerOnly` a read that only the owner can serve, such as
+ * that of `xmin`, and `why` the reason why the statement may reach any tenant.
+ */
 function whyOneOwner({ unproven, ownerOnly, why }: StatementAnalysis, outcome: Outcome): string {
   return useIn(outcome) ?? unproven ?? `${ownerOnly ?? 'locks rows'}, and ${why}`
 }
@@ -179,10 +198,12 @@ function andWhatStays({ regional, homeOnly, writes, locks }: StatementAnalysis):
 function whyTenantAtHome(analysis: StatementAnalysis): string {
   if (analysis.copyTenant !== undefined) return 'uses COPY FROM, which cannot go to another region'
   const verb = analysis.writes.has('tenant') ? 'writes' : 'locks'
+  // The first part is the statement's write, or else the whole statement. It has a `why` if it may reach any tenant.
   return partsOf(analysis)[0]?.why ?? `${verb} rows of a tenant${andWhatStays(analysis)}`
 }
 
 function whyRowInCopy(analysis: StatementAnalysis): string {
+  // A pin with a `key` is a unique value of a row, as in `where id = 7`, whose tenant the proxy must look up.
   const key = analysis.pins.find((pin) => pin.key)?.key
   if (key !== undefined) return `names its tenant only by ${key.table}.${key.column}`
   if (analysis.why !== undefined) return 'names its tenants only indirectly'

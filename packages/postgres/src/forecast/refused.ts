@@ -5,6 +5,7 @@ interface Refused {
   /** Empty if the statement is not known. */
   readonly text: string
   readonly sqlstate: string
+  /** Why it was refused, in words that name no tenant. */
   readonly cause: string
 }
 

@@ -26,6 +26,8 @@ const KEPT_MS = 8 * 24 * 3_600_000
  * values, and without the long column lists that ORMs write.
  */
 export function shownText(shape: string): string {
+  // In order: replace values but not the digits in names, collapse white space, shorten lists of values, drop the space before
+  // `)`, remove needless quotes, and cut long select lists.
   const text = shape
     .replaceAll(/"[^"]*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|(''|\$?\d+)/g, (token, value) => (value ? '?' : token))
     .replaceAll(/[\s\p{C}]+/gu, ' ')
@@ -41,8 +43,9 @@ export function shownText(shape: string): string {
 type Entry = Omit<SeenStatement, 'calls' | 'agoMs'> & { calls: number; lastMs: number }
 
 /**
- * Counts the statements that have a need, for all sessions of a proxy. It keeps a limited number for each pair of need and route,
- * and evicts the least called. So many different statements with one need cannot push out those with another.
+ * Counts the statements that have a need, for all sessions of a proxy. A need's route says how else the proxy can serve the
+ * statement, as by forwarding it. A limited number is kept for each pair of need and route, and the least called is evicted. This
+ * way, many different statements with one need cannot push out those with another.
  */
 export class SeenStatements {
   readonly refused: RefusedStatements
@@ -55,7 +58,12 @@ export class SeenStatements {
     this.refused = new RefusedStatements(nowMs)
   }
 
-  /** Counts one execution of an analyzed statement under each of its needs. The parameters are those of `needsOf`. */
+  /**
+   * Counts one execution of an analyzed statement under each of its needs.
+   *
+   * @param hasTenant the session has named its tenant, as by `SET meridian.key`
+   * @param regional the things, such as advisory locks, that the session is content to share only within its region
+   */
   note(analysis: StatementAnalysis, hasTenant = false, regional: readonly PerDatabase[] = []): void {
     for (const needed of needsOf(analysis, hasTenant, regional)) this.count(analysis, needed)
   }

@@ -8,9 +8,9 @@ import type { Need, Needed } from './need.ts'
 // `NOTIFY news` binds its transaction to the session's database, so a following UPDATE cannot go to the
 // owner of its tenant.
 //
-// A proxy uses this file to record such needs, which are conditions on where tenants live (`need.ts` lists them), so that the
-// preview of a move can warn of them. The owner is the one database that may write a tenant, and the home is the one that writes
-// global rows. A session has a tenant if it has named one, as by `SET LOCAL meridian.key`.
+// A proxy uses this file to record such needs, which are conditions on where tenants live, so that the preview of a move can warn
+// of them. The owner is the one database that may write a tenant, and the home is the one that writes global rows. A session has
+// a tenant if it has named one, as by `SET LOCAL meridian.key`. `needsOf` gives the needs of a single statement.
 
 /** Whether a transaction has written rows, or only locked them. The verb continues "This transaction". */
 type Hold = 'writes' | 'locks' | undefined
@@ -29,12 +29,16 @@ export class TransactionNeeds {
   /** What binds the transaction to the home, such as `changes a role`. */
   #homeOnly: string | undefined
   #createsTenant = false
-  /** A write of global rows can be repeated in any database, but their locks exist only at the home. */
+  /** Whether it has locked global rows. That binds it to the home, whereas a write of them can be repeated in any database. */
   #locksGlobal = false
   /** The needs of the whole transaction that have been reported already. Each is attributed to one statement only. */
   readonly #given: Need[] = []
 
-  /** Returns the needs of the transaction's next statement. The parameters are those of `needsOf`. */
+  /**
+   * Returns the needs of the transaction's next statement.
+   *
+   * @param regional the things, such as advisory locks, that the session is content to share only within its region
+   */
   next(analysis: StatementAnalysis, hasTenant: boolean, regional: readonly PerDatabase[]): Needed[] {
     // A statement that only takes or releases advisory locks runs on another connection, and binds its transaction to nothing.
     if (analysis.regional !== undefined && lockStatementIn(analysis.shape) !== undefined) return []
@@ -60,9 +64,13 @@ export class TransactionNeeds {
   /** Returns the needs of a statement itself, which may no longer be forwarded if its transaction cannot leave. */
   #ownNeeds(analysis: StatementAnalysis, hasTenant: boolean, regional: readonly PerDatabase[]): Needed[] {
     const atHome = this.#homeOnly ?? (this.#locksGlobal ? 'locks global rows' : undefined)
+    // The bond is where earlier statements hold the transaction: in its session's database, at the home, or at its tenant's
+    // owner.
     const bond = this.#regional ? 'regional' : atHome ? 'home' : this.#tenant && 'tenant'
     return needsOf(analysis, hasTenant, regional, bond).map((needed) => {
       const { need, why, route } = needed
+      // These needs say that the database must have a copy of all tenants, or of the statement's rows. Their reason names the
+      // bond, unless the proxy can find the rows by asking all owners (`probed`), for which the transaction need not leave.
       const isRead = need === 'complete-copy' || need === 'row-in-copy'
       if (bond === undefined || !isRead || route === 'probed') return needed
       const earlier = this.#regional ?? atHome ?? `${this.#tenant} rows of a tenant`
@@ -70,7 +78,14 @@ export class TransactionNeeds {
     })
   }
 
-  /** Returns the needs that arise from combining the statements so far. */
+  /**
+   * Returns the needs that arise from combining the statements so far.
+   *
+   * - `tenant-at-home`: the tenant must not move away from the session's database.
+   * - `at-home`: the session's database must be the home.
+   * - `tenant-with-home`: the home must own the tenant.
+   * - `mixed-write`: the same, for a transaction that writes the global rows.
+   */
   #together(): Needed[] {
     const needs: Needed[] = []
     const add = (need: Need, first: string, second: string): void =>

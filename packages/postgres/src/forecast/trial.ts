@@ -1,7 +1,6 @@
 // Plays one statement through the proxy's own routing function, in an imagined cluster of two healthy databases: the session's
 // `own` and one `other`. `need.ts` uses such trials to learn what a placement of tenants would do to the statement, such as
-// whether `UPDATE orders ...` still works after its tenant has moved. No SQL is run. `routing/facts.ts` explains each fact that
-// is invented here.
+// whether `UPDATE orders ...` still works after its tenant has moved. No SQL is run.
 //
 // A tenant's owner is the one database that may write it, and the home is the database that writes global rows. Pins are the
 // values that confine a statement to certain tenants. Its `reach` is `open` if it may use any tenant.
@@ -53,14 +52,19 @@ export interface Outcome {
 /** Where the transaction is, and what the proxy has asked there. */
 interface Position {
   readonly database: Database
+  /** How often the transaction has changed its database. */
   readonly hops: number
+  /** A database's triggers have refused a write, and the proxy has replayed the transaction here. */
   readonly wasRerouted: boolean
+  /** The kinds of questions that the routing function has had answered in this database, such as `probes`. */
   readonly asked: readonly string[]
 }
 
 /**
- * Returns where probes (queries with the statement's own conditions) are likely to find a statement's tenants, if they serve it
- * outside a transaction block too. `local` means that global rows lead to the tenants.
+ * Probes are queries with a statement's own conditions, which find its tenants. This returns where they are likely to find them:
+ * `local` if global rows lead to the tenants, and `remote` if the other owners must be asked. It is undefined if they do not
+ * serve the statement outside a transaction block. They do if it only reads, or uses tenant rows only to write them
+ * (`hasOnlyTarget`).
  */
 export const selectionOf = ({ probePlan, writes }: StatementAnalysis): ProbePlan['selection'] =>
   writes.size === 0 || (writes.size === 1 && probePlan?.hasOnlyTarget === true) ? probePlan?.selection : undefined
@@ -87,10 +91,12 @@ export function tryOut(analysis: StatementAnalysis, circumstances: Circumstances
     // Nothing lags in a trial, so a wait would never end.
     if (next.kind === 'wait') return { isRefused: true }
     if (next.kind === 'ask') {
+      // `targetPins` is set if the statement writes known tenants, but may read any.
       const findsLocally = selectionOf(analysis) === 'local' && analysis.targetPins === undefined
       needsOthers ||= !findsLocally || position.database !== placement.tenantAt
       position = { ...position, asked: [...position.asked, next.reason] }
     } else if (next.kind === 'go') {
+      // Neither moves the transaction: advisory locks are taken on a second connection, or it begins again in the same database.
       if (next.to === 'lock-connection' || next.to === 'new-snapshot') return { isRefused: false }
       needsOthers ||= next.to === 'complete-copy'
       position = { database: destinations[next.to], hops: position.hops + 1, wasRerouted: false, asked: [] }
@@ -114,17 +120,22 @@ function fenceVerdict(
 ): 'accepted' | 'refused' | Database {
   const { writes, locks, copyTenant } = analysis
   const at = { analysis, facts, owner: 'unknown' } as const
+  // `mayGo` says whether the transaction is free to be replayed there. A COPY FROM, which has `copyTenant`, never is.
   if (writes.has('tenant') && database !== tenantAt)
     return copyTenant === undefined && mayGo(at, 'owner') ? tenantAt : 'refused'
   // A session with a tenant may write global rows in its own database. `transaction-needs.ts` reports that need separately.
   if (!writes.has('global') || database === homeAt || (facts.session.hasTenant && database === 'own')) return 'accepted'
+  // Global rows must be written at the home, and a statement that also writes or locks a tenant cannot leave its owner for that.
   const holdsTenant = ownsAll !== true && (writes.has('tenant') || locks.has('tenant'))
   return !holdsTenant && mayGo(at, 'home') ? homeAt : 'refused'
 }
 
 const [yes, no] = [(): boolean => true, (): boolean => false]
 
-/** Invents what the proxy would know at this point of the trial. */
+/**
+ * Invents what the proxy would know at this point of the trial. The constant facts describe the plain case: a single statement in
+ * a sound READ COMMITTED transaction, default settings, and databases that answer and do not lag.
+ */
 function factsOf(
   analysis: StatementAnalysis,
   { hasTenant, regional, bond }: Circumstances,
@@ -137,14 +148,17 @@ function factsOf(
     session: {
       hasTenant,
       hasLastingTenant: hasTenant,
-      // A name that the catalog lacks is assumed to be a temporary table.
+      // Obstacles are session state that cannot move. `conditions` has an entry for each table name that the catalog lacks, and
+      // such a name is assumed to be a temporary table.
       mayHaveObstacles: (analysis.bySettings?.conditions?.length ?? 0) > 0,
+      // The proxy may take the session's advisory locks on a second connection, to the home.
       usesLockConnection: true,
       holdsLocksAtHome: false,
       areSettingsKnown: true,
       hasValidMaxAge: true,
       isSerializable: false,
       keepsSnapshot: false,
+      // The session has not limited itself to the rows that its database owns.
       keepsToOwned: false,
       regional,
     },
@@ -154,6 +168,8 @@ function factsOf(
       hasFailed: false,
       isReplaying: wasRerouted,
       mayBeginAgain: false,
+      // A transaction is diverted once the proxy has chosen a database for it, away while that is not its session's, and
+      // forwarded if it has left a database that lacks some tenants.
       isDiverted: hops > 0,
       isAway: database !== 'own',
       isForwarded: hops > 0 && !placement.complete.includes('own'),
@@ -174,8 +190,10 @@ function factsOf(
     database: {
       state: isComplete ? 'complete' : 'absent',
       ownsAll: placement.ownsAll === true,
+      // The proxy's checks, which keep statements off an incomplete or stale copy, are switched on.
       hasChecks: true,
       hasChecksForTenants: true,
+      // Whether this is the database in which the proxy runs sessions without a tenant.
       isReading: database === 'own' && placement.isOutsideRegion !== true,
       isCatalogFresh: true,
       hasPolled: true,
@@ -185,6 +203,7 @@ function factsOf(
       isCurrent: () => isComplete,
       isFollowing: () => isComplete,
       hasNamedTenant: no,
+      // How many of the two databases have a copy of all tenants.
       completeOwners: () => (['none', 'some', 'all'] as const)[placement.complete.length] ?? 'all',
       hasOwners: yes,
       completeCopy: () => (placement.complete.length > 0 ? 'current' : undefined),
@@ -197,6 +216,7 @@ function factsOf(
       rewinds: false,
       worksAfterRewind: false,
       worksAfterEnd: false,
+      // Set if the statement only takes or releases advisory locks.
       lock: lockStatementIn(analysis.shape),
       hasWaitedFully: false,
       isOverdue: no,
@@ -217,6 +237,7 @@ function answersOf(
   const owned: Owned = { owner: database === tenantAt ? 'here' : 'elsewhere' }
   const hasRows = database === tenantAt || complete.includes(database)
   const selection = selectionOf(analysis)
+  // Probes run in this database (`local`) or at all owners (`remote`). They are conclusive if they reach as far as the selection.
   const probed = (extent: ProbeExtent): Owned & { isConclusive: boolean } =>
     selection === 'local' || selection === extent
       ? { ...owned, isConclusive: true }
@@ -225,15 +246,21 @@ function answersOf(
     // Only a session that has named a tenant is known to have the settings that confine its statements.
     underSettings: () => (hasTenant ? { ...analysis, ...analysis.bySettings } : analysis),
     namesOnlySessionTenant: no,
+    // Without pins, the statement uses no tenant or inserts new ones. A pin with a `key` is a unique value, as in `where id = 7`,
+    // whose tenant only a database with that row can tell.
     ownerOf: ({ reach, pins }) => {
       if (reach === 'open') return { owner: 'unknown' }
       if (pins.length === 0) return { owner: 'here' }
       return hasRows || !pins.some(({ key }) => key) ? owned : { owner: 'missing' }
     },
+    // Row-level security hides no row from such a look-up. If the row is missing, `nextOwner` is the database to search next.
     visibleRows: 'all',
     nextOwner: asked.includes('next-owner') ? owned : undefined,
     probed: (extent) => (asked.includes('probes') ? probed(extent) : undefined),
+    // This is asked only if `mayHaveObstacles` is true.
     obstacles: ['temporary tables'],
+    // Features that the statement only possibly uses are ruled out, its DDL is not on a temporary table (`isShadowed`), and the
+    // session does not insist on keeping advisory locks on its own connection.
     confirmedUses: [],
     isShadowed: false,
     keepsOwnLocks: false,

@@ -33,12 +33,13 @@ import type { CheckOptions, Question, Refusal } from './transaction-check.ts'
 const TRANSACTIONS_MAX = 8
 /** How long a further transaction waits for one of them to end. */
 const TURN_MS = 3_000
-/** The longest wait for a turn. It applies while some running check is still busy, as in a burst of short transactions. */
+/** The wait is repeated up to this limit while some running check is still busy, as in a burst of short transactions. */
 const TURN_MS_MAX = 15_000
-/** The agent waits this long for the next packet, before it leaves the mailbox to its next heartbeat. */
+/** The agent waits this long for another packet. A later one is noticed at its next regular look at the database. */
 const NEXT_PACKET_MS = 50
 /** A question whose next packet has not come in this time was given up by its transaction. */
 const ABANDONED_MS = 60_000
+/** Twice as long as the rows stay locked in step 4 if a committed delete does not arrive. */
 const STATEMENT_MS_MAX = 2 * ARRIVAL_MS_MAX
 const CHECK_CONNECTION = {
   applicationName: 'meridian peer',
@@ -85,6 +86,8 @@ export class ReferenceChecker {
     pauseMs: () => 0,
     poll: (signal) =>
       this.#options.session.forSteps.use(async (db) => {
+        // This tells deleting transactions that an agent answers checks here, and clears the tickets that an earlier agent has
+        // left.
         if (!this.#hasStarted) await db.query(START_CHECKER)
         this.#hasStarted = true
         await this.#receive(db, signal)
@@ -94,6 +97,7 @@ export class ReferenceChecker {
 
   /** Empties the mailbox, and queues each complete question. Its text is the transaction ID, a space, and the deleted keys. */
   async #receive(db: Database, signal: AbortSignal): Promise<void> {
+    // With NULL for the ticket, `take_packet` takes the next packet of any question. It waits up to $1 ms for one.
     const next = 'select ticket, is_last as "isLast", data from meridian.take_packet(null, $1) where ticket is not null'
     for (let waitMs = 0; ; waitMs = NEXT_PACKET_MS) {
       const [packet] = await rows<{ ticket: number; isLast: boolean; data: Buffer }>(db, next, [waitMs])
@@ -115,6 +119,7 @@ export class ReferenceChecker {
     }
   }
 
+  /** Answers one transaction's questions. If a new one arrives while its check is ending, another check begins. */
   async #serve(xid: string, questions: Question[], signal: AbortSignal): Promise<void> {
     try {
       while (questions.length > 0) {
@@ -134,7 +139,10 @@ export class ReferenceChecker {
     }
   }
 
-  /** Returns false if the turn has not come in time. */
+  /**
+   * Waits for a place among the running checks, and returns false if none comes in time. A check is idle if it only waits for the
+   * application to end its transaction. If all are idle, no place is likely to come soon.
+   */
   async #awaitTurn(check: TransactionCheck, signal: AbortSignal): Promise<boolean> {
     const { clock } = this.#options
     if (this.#running.size < TRANSACTIONS_MAX) {
@@ -161,6 +169,7 @@ export class ReferenceChecker {
 
   /** Sends one answer at a time, so that a flood of refusals needs only one connection. */
   async #send({ ticket }: Question, refusal?: Refusal): Promise<void> {
+    // `true` marks the message as an answer. An empty object lets the transaction go on.
     const sql = 'select meridian.send_packets($1, true, $2)'
     const sent = this.#lastAnswer.then(() =>
       this.#options.session.forSteps.use((db) => db.query(sql, [ticket, JSON.stringify(refusal ?? {})])),

@@ -23,6 +23,7 @@ const POLL_EVERY_MS = 500
 /** The pause as a multiple of a poll's duration, so that tombstones that stay take at most a fifth of the time. */
 const REST_PER_WORK = 4
 const REST_MS_MAX = 30_000
+/** How often a database is asked whether it has caught up with its subscriptions. */
 const MARK_EVERY_MS = 100
 const BATCH = 1_000
 const PEER_MS_MAX = 60_000
@@ -63,6 +64,7 @@ export class Sweeper {
     this.#options = options
   }
 
+  /** The warnings for `meridian status`. `whole` is the full text of a failure. */
   get notes(): string[] {
     const { node, sinceMs = Infinity } = this.#awaited ?? {}
     const waits = `the keys of deleted global rows cannot be used again until ${node} answers, and has no row that refers to them`
@@ -90,6 +92,7 @@ export class Sweeper {
     return {
       name,
       inputs: ['tombstones'],
+      // The first run waits for one pause, so that a starting agent needs fewer connections at once.
       startsLater: true,
       pauseMs: (tookMs) => Math.min(Math.max(POLL_EVERY_MS, REST_PER_WORK * tookMs), REST_MS_MAX),
       poll: async (signal) => {
@@ -144,6 +147,8 @@ export class Sweeper {
           if (clock.nowMs() > giveUpMs) return NONE
           await clock.sleep(MARK_EVERY_MS, signal)
         }
+        // `swept` keeps the tombstones whose delete that database has seen, and to which none of its rows refers, not even a
+        // replicated one.
         return (await value<Tombstones>(db, 'select meridian.swept($1)::text', [tombstones])) ?? NONE
       }
       for (const [node, peer] of peers) {
@@ -200,7 +205,11 @@ interface Referrers {
   readonly idle: [string, string, string] | null
 }
 
-/** Sweeps the tenants that this database owns. Each has its own transaction, so none holds up another. */
+/**
+ * Sweeps the tenants that this database owns. Each has its own transaction, so none holds up another. `meridian.referrers` lists,
+ * by foreign key, the tenants whose rows still refer to the deleted keys. `acts` is false for NO ACTION and RESTRICT, `child` is
+ * the referring table, and the tenant is NULL for a referring global row.
+ */
 async function sweepTenants(db: Database, tombstones: Tombstones): Promise<Failure[]> {
   const sql = `select tenant::text, array_agg(distinct jsonb_build_object('relation', relation, 'key', key)::text) filter (where acts) as due,
        min(array[child, relation, quote_ident(name) collate "default"]) filter (where not acts) as idle
@@ -220,6 +229,8 @@ async function sweepTenants(db: Database, tombstones: Tombstones): Promise<Failu
 /** Runs one tenant's cascades. After a lasting failure it halves the list, so that the other cascades still finish. */
 async function sweepTenant(db: Database, tenant: string | null, due: readonly string[]): Promise<Failure[]> {
   const sweep = async (): Promise<Failure[]> => {
+    // `meridian.sweep` declines, and returns false, until the global rows here are newer than the last change of this database's
+    // tenants. A tenant that has just moved here may refer to a new row that reuses the key of an outdated tombstone.
     const isDone = await value(db, 'select meridian.sweep($1, $2)', [`[${due.join()}]`, tenant])
     // The application's deferred triggers run at the commit, and need its search path.
     await db.query(`select set_config('search_path', meridian.application_path(), true)`)

@@ -71,7 +71,7 @@ export interface CheckOptions {
 
 /** Answers all questions of one transaction, and keeps its deleted rows locked in the other databases until it ends. */
 export class TransactionCheck {
-  /** Whether the transaction has its answers, and has stayed open since. */
+  /** Whether all questions are answered, so that the check only waits for the transaction to end. */
   isIdle = false
   readonly #options: CheckOptions
   /** By peer. The key undefined stands for this database. */
@@ -98,6 +98,7 @@ export class TransactionCheck {
       await Promise.all([...this.#holders.values()].map((holder) => holder.end(isCommitted)))
     }
     if (!isCommitted) return
+    // The deleting transaction has inserted its tickets there, so that the rows prove its commit. They are no longer needed.
     const forget = 'delete from meridian.checked_delete where ticket = any($1)'
     await this.#options.session.forSteps.use((db) => db.query(forget, [this.#accepted]))
   }
@@ -138,6 +139,7 @@ export class TransactionCheck {
     }
   }
 
+  /** Waits up to `waitMs` for the end of the (sub)transaction that has asked, and returns `running`, `committed` or `aborted`. */
   #stateOf(ticket: number, waitMs: number): Promise<DeleterState | undefined> {
     const sql = 'select meridian.await_deleter($1, $2)'
     return this.#options.session.forSteps.use((db) => value<DeleterState>(db, sql, [ticket, waitMs]))
@@ -147,6 +149,7 @@ export class TransactionCheck {
     for (const holder of this.#holders.values()) holder.undo(ticket)
   }
 
+  /** Repeats the check until it has a result, and returns the refusal, or undefined if the delete is accepted. */
   async #decide(question: Question): Promise<Refusal | undefined> {
     const { clock, signal } = this.#options
     for (const endMs = clock.nowMs() + ATTEMPTS_MS; ; await clock.sleep(RETRY_MS, signal)) {
@@ -189,6 +192,7 @@ export class TransactionCheck {
       let ranges: readonly KeyRange[] = []
       try {
         await this.#holderAt(peer).add(ticket, async (db) => {
+          // This throws if that database refuses the delete, and otherwise returns the ranges of tenants that it owns.
           ranges = await checkDelete(db, session.state.keyType, keys, home)
           // True keeps the locks. They are not kept at the home: a mixed transaction is about to delete the rows there itself,
           // and that delete checks the references again.
@@ -217,6 +221,8 @@ export class TransactionCheck {
     const ask = async (db: Database): Promise<HomePosition | undefined> =>
       (await rows<HomePosition>(db, 'select node, lsn::text from meridian.ask_receipt() where meridian.owns(null)'))[0]
     try {
+      // `HOME_NODE` is the node from which this database replicates the global rows. Without such a peer, it may be the home
+      // itself.
       const peer = peers.get((await session.forSteps.use((db) => value<string>(db, `select ${HOME_NODE}`))) ?? '')
       return (await (peer ? at(peer, ask) : session.forSteps.use(ask))) ?? { reason: 'the home is moving' }
     } catch (error) {
@@ -244,14 +250,17 @@ function refusalOf(error: unknown, node: string): Refusal | undefined {
       message: `meridian: a transaction in ${node} holds a lock on a deleted global row, or on a row that refers to it`,
       hint: 'Run the transaction again.',
     }
+  // Meridian's triggers raise these errors if the cascade writes rows that the database does not own.
   if (/^meridian: NOT_(?:HOME|LEADER)$/.test(message) || code === '0A000') {
     const action = `in ${node} writes global rows, or a tenant of another region`
     const { name: reason, ...fields } = namedRefusal('cascade-leaves-region', { action })
     return { ...fields, reason }
   }
-  // These SQLSTATE classes are transient: connection, rollback, resources, operator intervention and transaction state.
+  // `NOT_READY` is Meridian's code for a check that may succeed if it is repeated. These SQLSTATE classes are transient too:
+  // connection, rollback, resources, operator intervention and transaction state.
   if (code === NOT_READY || /^(?:08|40|53|57|25)/.test(code)) return undefined
   // The message of an application's trigger may have a tenant's data, which must not reach the log of another region.
+  // `WITHOUT_VALUES` matches the SQLSTATE classes whose messages have only names, such as constraint violations.
   const shown = WITHOUT_VALUES.test(code) ? message : 'meridian: the cascade of this delete fails in another region'
   return { code, message: shown, hint: `The database ${node} has refused the delete.`, schema, table, constraint }
 }

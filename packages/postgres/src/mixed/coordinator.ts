@@ -46,7 +46,9 @@ const REPORT_AFTER_MS = 5_000
 /** How long a commit waits for a new home while the home moves. It is short, because a move of the tenant waits for the commit. */
 const NEW_HOME_MS = 1_500
 const NEW_HOME_EVERY_MS = 20
-/** The schema name in this error tells the proxy to wait, and then to run the transaction again by itself. */
+/**
+ * This error's `schema` field holds no schema, but a marker. It tells the proxy to wait, and then to run the transaction again.
+ */
 const HOME_IS_MOVING: MixedRefusal = {
   code: '40001',
   message: 'meridian: the home is moving',
@@ -110,10 +112,13 @@ export class Coordinator {
     const { session, clock } = this.#parts
     const connections = new Connections(async () => {
       const db = await session.connect(signal)
+      // Plans that were made while the table of requests was empty must still use its index when it has grown.
       await db.query(KEEP_INDEX_PLANS)
       return db
     })
     const store = new RequestStore(connections, clock)
+    // Requests are signed and encrypted on their way through the proxy. `rotateKey` replaces that key every hour, so that one
+    // from a dump or a clone of the database soon becomes useless.
     await Promise.all([rotateKey(this.#parts, signal), this.#dispatch(store, signal), this.#cleanUp(signal)])
   }
 
@@ -163,10 +168,13 @@ export class Coordinator {
 
   async #coordinate(store: RequestStore, request: Request, signal: AbortSignal): Promise<void> {
     const [{ session, peers }, { id }] = [this.#parts, request]
-    // An earlier agent may have died between storing the vote and waking the transaction.
+    // The application's transaction waits inside its COMMIT for the vote. An earlier agent may have died between storing the vote
+    // and waking it.
     if (request.hasVote) await store.wake()
     await coordinate({
       vote: request.hasVote ? (request.prepared ?? request.refusal ?? undefined) : undefined,
+      // A refusal without a vote is an error that the proxy wants the commit to fail with. `gid` below names the prepared
+      // transaction.
       prepare: async () => request.refusal ?? (await this.#prepare(store, request, signal)),
       storeVote: (vote) => store.storeVote(id, vote),
       decision: ({ gid }) => store.awaitDecision(id, gid, signal),
@@ -174,8 +182,9 @@ export class Coordinator {
         // A former home that has been removed will never answer.
         if (!peers.has(home)) return 'aborted'
         const link = this.#linkTo(home, signal)
-        // The request frees a claim that this database has not replicated yet. That change is left out for a home of release 0.7.0,
-        // so the agent must free the claim later, when it compares all claims with their rows (a repair).
+        // The request frees a claim that this database has not replicated yet. Unless the home is known to have applied that
+        // change (`hasMerged`), which one of release 0.7.0 cannot, the agent must free it later by comparing all claims with
+        // their rows (a repair).
         if (request.hasUnseenClaims && !link.hasMerged(id)) await store.askForRepair()
         return await link.finish(request, gid, decision)
       },
@@ -197,16 +206,23 @@ export class Coordinator {
       const [{ home, hasSynchronous }, sentMs] = [found, clock.nowMs()]
       try {
         const link = this.#linkTo(home, signal)
+        // The answer is the `gid` or a refusal. The callback converts the request for a home of release 0.7.0.
         const answer = await link.prepare(request, mayBePrepared, (document) => store.forOldHome(document))
+        // Waiting transactions learn the round trip time to the home, and do not poll for their vote before it has passed.
         store.tripMs = link.tripMs
         if (typeof answer === 'string') return { home, gid: answer }
         busySinceMs ??= sentMs
+        // 40001 is a conflict over a lock. If any database's commits wait for a standby in another region (`hasSynchronous`),
+        // that standby's apply worker may be waiting for this very transaction, and all those commits with it. So give up much
+        // sooner.
         const patienceMs = hasSynchronous && answer.code === '40001' ? SYNCHRONOUS_LOCK_MS : BUSY_MS_MAX
         if (!isBusy(answer) || clock.nowMs() - busySinceMs >= patienceMs) return answer
         why = answer.message
         await clock.sleep(busyPauseMs, signal)
         busyPauseMs = Math.min(2 * busyPauseMs, RETRY_MS)
       } catch (error) {
+        // 40001 is the home's own refusal to write just now. After any other error, such as a lost connection, the result is
+        // unknown.
         mayBePrepared ||= codeOf(error) !== '40001'
         why = messageOf(error)
         // A state that is a string is the error of the last poll: the home does not answer.
@@ -232,9 +248,10 @@ export class Coordinator {
     for (;;) {
       const found = await store.readHome()
       if (found === undefined || (found.home === null && found.isHere)) return undefined
-      // While this database copies the global rows anew, it has no subscription that names the home. The peers' states then show it.
-      // A former home uses those states only for a request that has nothing but claims. Other global rows were written and undone
-      // in this database, and it would find these writes in its WAL, and wrongly list them as lost in the failover.
+      // `found.home` is the node from which this database replicates the global rows. It is null while these are copied anew, and
+      // the peers' states then show the home. A former home (`wasHere`) uses those states only for a request that has nothing but
+      // claims. Other global rows were written and undone in this database, and it would find these writes in its WAL, and
+      // wrongly list them as lost in the failover.
       const states = found.wasHere && !hasOnlyClaims ? [] : [...peers.values()].map(({ state }) => state)
       const home = found.home ?? findHome(states)
       if (home !== undefined) return { home, hasSynchronous: found.hasSynchronous }
@@ -263,6 +280,8 @@ export class Coordinator {
       if (home !== null && peers.has(home))
         await this.#linkTo(home, signal).use((db) => db.query(from('mixed_receipt'), [ids]))
       await local.use(async (db) => {
+        // The sequence records up to which time requests are deleted. After a failover, a new home learns from it whether the
+        // remaining requests have all claims that it may lack, or whether it must read this database's tables.
         if (home !== null) await db.query(`select setval('meridian.mixed_forgotten', meridian.now_ms() - ${KEPT_MS})`)
         await db.query(`with gone as (${from('mixed_decision')}) ${from('mixed_request')}`, [ids])
       })

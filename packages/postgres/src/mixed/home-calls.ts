@@ -24,9 +24,15 @@ import type { Request } from './requests.ts'
 /** The SQLSTATEs lock_not_available, deadlock_detected and query_canceled. */
 const CONFLICTS = new Set(['55P03', '40P01', '57014'])
 const UNDEFINED_FUNCTION = '42883'
-/** Whether the home still has its time-limited right to write global rows. They belong to the range whose start key is empty. */
+/**
+ * Whether the home still has its lease, the time-limited right to write global rows. They belong to the range of tenants whose
+ * start key is empty. A row without `id` is a range that has not been assigned to any owner yet.
+ */
 const HAS_LEASE = `select state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()
   from meridian.shard where start_key = '' and id is not null`
+/**
+ * `WAIT_INSIDE_REGION` sets `synchronous_commit`, so that commits wait for standbys in this region, but never for another region.
+ */
 const BEFORE_COMMIT = { name: 'meridian commit', text: `select (${HAS_LEASE}) as "hasLease", (${WAIT_INSIDE_REGION})` }
 const APPLY = { name: 'meridian prepare', text: 'select meridian.prepare_mixed($1, $2)' }
 const TOO_MANY_PREPARED = '53200'
@@ -42,7 +48,10 @@ const LOCKED: MixedRefusal = {
   message: 'meridian: another transaction holds a lock on the global rows of this transaction',
   hint: 'Run the transaction again.',
 }
-/** The schema name makes the proxy repeat the transaction, so that the client learns whether the other one has taken the value. */
+/**
+ * The error's `schema` field holds a marker that makes the proxy repeat the transaction, as it does while the home moves. The
+ * client then learns whether the other transaction has taken the value.
+ */
 const CLAIM_LOCKED: MixedRefusal = { ...LOCKED, schema: MIXED.homeIsMoving }
 
 /** Whether the home has refused only because of other transactions that are still running. */
@@ -83,7 +92,8 @@ export async function prepareAt(
   { id, document, hasOnlyClaims }: Pick<Request, 'id' | 'document' | 'hasOnlyClaims'>,
   lockTimeoutMs: number,
 ): Promise<MixedRefusal | undefined> {
-  // After an error, PREPARE TRANSACTION rolls back.
+  // After an error, PREPARE TRANSACTION rolls back. `prepare_mixed` fails without `meridian.will_prepare`, so that its rows
+  // cannot commit at once if the BEGIN has failed.
   const results = await Promise.allSettled([
     db.query(`begin; set local meridian.will_prepare = on; set local lock_timeout = ${lockTimeoutMs}`),
     db.query({ ...APPLY, values: [id, document] }),
@@ -102,11 +112,13 @@ function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
   if (/^meridian: [A-Z_]+$/.test(message) || /^(?:08|57P|25006|25P02|26000)/.test(code)) throw error
   if (code === TOO_MANY_PREPARED) return OVERLOADED
   if (CONFLICTS.has(code)) return hasOnlyClaims ? CLAIM_LOCKED : LOCKED
+  // Without a context (`where`), the missing function is `prepare_mixed` itself, so the home has too old a release.
   if (code === UNDEFINED_FUNCTION && error.where === undefined) {
     const { name, ...fields } = refusal('home-cannot-commit-mixed', { remedy: 'Upgrade the home.' })
     return { ...fields, reason: name }
   }
-  // The detail is left out, because it may show values that the application's role cannot read.
+  // The detail is left out, because it may show values that the application's role cannot read. Only the name of a reason is
+  // taken from it, which Meridian's own refusals (0A000) have there.
   return {
     code,
     message,
@@ -145,7 +157,10 @@ export async function commitAt(
 /** Who must have replicated the home's commits: only the origin, or also all regions that have sessions of applications. */
 export type Readers = 'origin' | 'all'
 
-/** Returns whether the readers have got all earlier commits in time. This can take seconds, so it needs a connection of its own. */
+/**
+ * Returns whether the readers have got all earlier commits in time. This can take seconds, so it needs a connection of its own.
+ * `ask_readers` makes each of the home's subscribers flush and confirm its position at once.
+ */
 export async function awaitReadersAt(db: Database, origin: string, readers: Readers): Promise<boolean> {
   const [, isReplicated] = await Promise.all([
     db.query('select meridian.ask_readers()'),
