@@ -56,7 +56,7 @@ const SHARE_OF_PLACES = 7 / 8
 const TRIP_SAMPLES = 16
 /** The cap on `tripMs`. A transaction at the origin sleeps for `tripMs` before it begins to poll for the home's answer. */
 const TRIP_MS_MAX = 400
-/** After these errors, a connection is read-only, inside a failed transaction, or without its prepared statements. */
+/** After these SQLSTATEs a lane is closed: it is read-only, inside a failed transaction, or without its prepared statements. */
 const BROKEN = new Set<unknown>(['25006', '25P02', '26000'])
 
 interface Lane {
@@ -65,12 +65,13 @@ interface Lane {
   weight: number
 }
 
-/** The connections from the agent of an origin to one home. */
+/** The connections to one home from the agent of an origin, the process that manages that database. */
 export class HomeLink {
   readonly #origin: string
   readonly #peer: Pick<Peer, 'address' | 'silence'>
   readonly #clock: Clock
   readonly #signal: AbortSignal
+  /** Connections outside the lanes, for calls that may wait. */
   readonly #pool: Connections
   /** A semaphore with one place for each transaction that this origin may have prepared at the home at the same time. */
   readonly #places: Places
@@ -78,11 +79,15 @@ export class HomeLink {
   /** The ids of the running requests for which {@link hasMerged} is true. */
   readonly #merged = new Set<string>()
   readonly #tripsMs: number[] = []
+  /** One wait for replication that many commits share: until the `origin` has the rows, or `all` regions with sessions have. */
   readonly #awaitTogether: Readonly<Record<Readers, () => Promise<boolean>>>
   #opening: Promise<Lane> | undefined
   #ownWaits = 0
 
-  /** @param signal closes all connections */
+  /**
+   * @param peer the home. Its `silence` is a signal that aborts when a poll of the home fails
+   * @param signal closes all connections
+   */
   constructor(origin: string, peer: Pick<Peer, 'address' | 'silence'>, clock: Clock, signal: AbortSignal) {
     this.#origin = origin
     this.#peer = peer
@@ -110,7 +115,7 @@ export class HomeLink {
    *
    * @param mayBePrepared an earlier attempt may have succeeded. Its prepared transaction is then used
    * @param forOldHome converts the document for a home of release 0.7.0
-   * @returns the identifier of the prepared transaction, or the refusal
+   * @returns the identifier (gid) of the prepared transaction, or the error with which the application's commit must fail
    * @throws if a later attempt may succeed
    */
   async prepare(
@@ -131,6 +136,7 @@ export class HomeLink {
         const [gid, sentMs] = [newGid({ origin: this.#origin, request: id, tenant }), this.#clock.nowMs()]
         const lockMs = Math.min(weight * LOCK_MS_PER_WEIGHT, LOCK_MS_MAX)
         const refusal = await prepareAt(db, gid, { ...request, document }, lockMs)
+        // Only small requests measure the round trip, because a large one also keeps the home working.
         if (weight < BUSY_WEIGHT && this.#tripsMs.push(this.#clock.nowMs() - sentMs) > TRIP_SAMPLES)
           this.#tripsMs.shift()
         if (refusal === undefined && !isOld) this.#merged.add(id)
@@ -138,13 +144,14 @@ export class HomeLink {
       })
       return answer
     } finally {
+      // Without a gid, no `finish` follows that would free the place.
       if (typeof answer !== 'string') this.release(id)
     }
   }
 
   /**
-   * Whether the home is known to have merged the claims of this prepared request: to have applied them even if the origin's
-   * replica of them was outdated. A home of release 0.7.0 cannot do that.
+   * Whether this request is known to be prepared at a home that merges claims: it applies them to its current rows, even if the
+   * origin computed them from an outdated replica. A home of release 0.7.0 cannot do that.
    */
   hasMerged(id: string): boolean {
     return this.#merged.has(id)
@@ -156,12 +163,15 @@ export class HomeLink {
    * - The application's global rows must reach the origin and all regions with sessions. The result is then `replicated`, and after a
    *   timeout `committed`.
    * - Claims alone, which no application reads, must reach only the origin, and give `replicated` even after a timeout.
-   * - Merged claims (see {@link hasMerged}) need no wait, because the origin's next write does not depend on its replica of them.
+   * - Merged claims need no wait, because the origin's next write does not depend on its replica of them.
+   *
+   * The result is `aborted` after a rollback, and `unsure` if the home had no lease, so that a failover may lose the commit.
    */
   async finish(request: Request, gid: string, decision: Decision): Promise<Exclude<MixedOutcome, 'lost'>> {
     const { id, hasOnlyClaims, isMerged } = request
+    // `isMerged` says that the request has only claims that can be merged, and `hasMerged` that this home does merge them.
     const needsNoCopy = isMerged && this.hasMerged(id)
-    // The next request reaches the home after this call, and so finds the place free.
+    // The place can be freed before the transaction ends, because the next request reaches the home after this call.
     this.release(id)
     if (decision === 'rollback') return this.#inLane(1, (db) => rollBackAt(db, gid)).then(() => 'aborted')
     const [outcome, isReplicated] = needsNoCopy
@@ -176,6 +186,7 @@ export class HomeLink {
     this.#places.release(id)
   }
 
+  /** Commits, and waits for replication. Returns the outcome, and whether the `readers` have got the rows in time. */
   async #commitAndAwait(
     gid: string,
     id: string,
@@ -191,6 +202,7 @@ export class HomeLink {
     }
   }
 
+  /** Runs `work` in the least loaded lane. */
   async #inLane<T>(weight: number, work: (db: Database) => Promise<T>): Promise<T> {
     const lane = this.#lightestLane() ?? (await this.#openLane())
     lane.weight += weight
@@ -218,7 +230,8 @@ export class HomeLink {
     const open = async (): Promise<Lane> => {
       const db = await connectForCommits(this.#peer.address, AbortSignal.any([this.#signal, this.#peer.silence]))
       const limit = await value<number>(db, `select current_setting('max_prepared_transactions')::integer`)
-      // A home without prepared transactions must get the request, so that it can refuse it with the remedy.
+      // If the setting is 0, the default counts instead. The home must still get the request, so that its error can name the
+      // remedy.
       this.#places.limit = Math.ceil((limit || PREPARED_TRANSACTIONS) * SHARE_OF_PLACES)
       const lane = { db, weight: 0 }
       this.#lanes.add(lane)

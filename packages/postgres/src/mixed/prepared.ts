@@ -13,6 +13,7 @@ import type { Decision } from './two-phase.ts'
 // Other sessions can see only the identifier (gid) of a prepared transaction. So the gid names the origin and the request, and the
 // home's agent (the process that manages that database) knows whom to ask for the decision: `meridian/ORIGIN/REQUEST/RANDOM/TENANT`.
 
+/** PostgreSQL's limit for the identifier of a prepared transaction. */
 const GID_LENGTH_MAX = 199
 
 export interface Gid {
@@ -21,8 +22,8 @@ export interface Gid {
   /** The id of the request. */
   readonly request: string
   /**
-   * A tenant of the origin, whose planned move waits for this transaction. So if another database writes that tenant, the
-   * origin has been failed over. Null if there is none, or it is too long for the identifier.
+   * A tenant that the origin owns. A planned move of that tenant waits for this transaction, so if another database writes the
+   * tenant, the origin has lost it in a failover. Null if there is none, or it is too long for the identifier.
    */
   readonly tenant: string | null
 }
@@ -49,6 +50,8 @@ export function parseGid(gid: string): Gid {
 
 /**
  * Run this before {@link endPrepared}, which then waits for synchronous standbys inside the region, but not for another region.
+ * `meridian.durable()` returns the fitting value: `local` in synchronous mode, in which the standby is another region, else
+ * `on`.
  *
  * The prepared transaction would keep its locks during that wait. A home that was failed over gets no confirmation from the
  * other region, and cannot leave synchronous mode before these locks are gone. Skipping the wait is safe: in that mode only

@@ -37,8 +37,9 @@ import type { Decision, Prepared } from './two-phase.ts'
 export interface Request {
   readonly id: string
   readonly ageMs: number
-  /** The JSON that `meridian.prepare_mixed` takes. */
+  /** The changed rows as JSON, in the form in which the home applies them. */
   readonly document: string
+  /** The first tenant that the transaction has written. If it has written none, another one that this database owns. */
   readonly tenant: string | null
   readonly hasOnlyClaims: boolean
   /**
@@ -50,18 +51,19 @@ export interface Request {
   readonly hasVote: boolean
   /** Without a vote, this is the error that the proxy wants the commit to fail with. */
   readonly refusal: MixedRefusal | null
+  /** After the vote `yes`: the home, and the identifier (gid) of the prepared transaction there. */
   readonly prepared: Prepared | null
 }
 
 /** What this database knows of the home. */
 export interface HomeFacts {
-  /** The node whose global rows it follows. */
+  /** The node from which it replicates the global rows. Null if it has no subscription for them. */
   readonly home: string | null
   /** This database is the home. */
   readonly isHere: boolean
   /** This database has the global rows from its own time as the home, which may have ended. */
   readonly wasHere: boolean
-  /** Some database of the keyspace is in synchronous mode. */
+  /** Some database of the application is in synchronous mode: its commits wait for a standby in another region. */
   readonly hasSynchronous: boolean
 }
 
@@ -86,12 +88,14 @@ const EARLIER_KEYS_MAX = 48
  */
 export async function createSecret(db: Database): Promise<void> {
   const random = 'uuid_send(gen_random_uuid())'
+  // `secret` has all valid keys in a row, the newest first. This tests for a snapshot that is older than its last change.
   const hasOlderSnapshot = `exists (select from pg_stat_activity
     where datname = current_database() and pid <> pg_backend_pid() and age(backend_xmin) >= age(s.xmin))`
   await db.query(
     `insert into meridian.mixed_secret as s (secret) values (sha256(${random} || ${random} || ${random})) on conflict (single) do update
      set secret = excluded.secret || substr(s.secret, 1, ${KEY_BYTES} * case when ${hasOlderSnapshot} then ${EARLIER_KEYS_MAX} else 1 end)`,
   )
+  // An upgrade from release 0.7.0 leaves that release's signing functions in place until an agent of this release runs.
   await db.query(DROP_OLD_REQUEST_FUNCTIONS)
 }
 
@@ -103,11 +107,16 @@ export const listOpenRequests = async (db: Database): Promise<string[]> =>
 export const KEEP_INDEX_PLANS =
   'set enable_seqscan = off; set enable_bitmapscan = off; set plan_cache_mode = force_generic_plan'
 
+/** Reads each {@link Request} of the ids $1 that has no outcome. */
 const READ = `select id, (meridian.now_ms() - at_ms)::float8 as "ageMs", document::text, document -> 'tenant' as tenant, vote is not null as "hasVote",
     ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", ${IS_MERGED} as "isMerged", ${HAS_UNSEEN_CLAIMS} as "hasUnseenClaims",
     refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
   from meridian.mixed_request where id = any($1::uuid[]) and outcome is null order by at_ms`
-/** Reads the {@link HomeFacts}. The row of `meridian.copy` with the empty key says whether the global rows are or were owned here. */
+/**
+ * Reads the {@link HomeFacts}. `claims_for(null)` is true in the database that has the latest global rows. `meridian.copy` has
+ * a row for each range of tenants, and the range with the empty `start_key` includes the global rows. Its state is `leading`
+ * while this database owns it, and `retired` afterwards.
+ */
 const READ_HOME = `select ${HOME_NODE} as home, meridian.claims_for(null) as "isHere", (${HAS_SYNCHRONOUS}) is true as "hasSynchronous",
   exists (select from meridian.copy where start_key = '' and document ->> 'state' in ('leading', 'retired')) as "wasHere"`
 /**
@@ -117,12 +126,21 @@ const READ_HOME = `select ${HOME_NODE} as home, meridian.claims_for(null) as "is
 const STORE_VOTES = `update meridian.mixed_request r set vote = v.vote, ballot = r.id || v.vote, refusal = v.refusal, home = v.home, gid = v.gid
   from jsonb_to_recordset($2) v (id uuid, vote text, refusal jsonb, home text, gid text)
   where r.id = any($1::uuid[]) and r.id = v.id and r.vote is null returning r.id, set_config('synchronous_commit', 'off', true)`
-/** Waiting transactions poll the sequence `mixed_votes`, and look for their vote when it has changed. */
+/**
+ * Waiting transactions poll the sequence `mixed_votes`, and look for their vote when it has changed. `mixed_trip_ms` tells them
+ * the round trip to the home. Sequences serve for both, because no snapshot hides their values.
+ */
 const WAKE = `select nextval('meridian.mixed_votes'), setval('meridian.mixed_trip_ms', $1)`
-/** Returns `commit` or `rollback` for each of the given requests whose transaction has ended. */
+/**
+ * Returns `commit` or `rollback` for each given request whose transaction has ended. `offset 0` keeps the call from running
+ * twice.
+ */
 const DECIDE = `select * from (select id, meridian.decision_for(id, gid) as decision from unnest($1::uuid[], $2::text[]) given (id, gid) offset 0) asked
   where decision is not null`
-/** Also empties the request, except for its claims, which a failover of the home may lose: see `../claims/lost-claims.ts`. */
+/**
+ * Also empties the request, except for its claims, which are still needed if a failover of the home loses them.
+ * `meridian.durable()` makes this commit wait for the disk, and for synchronous standbys inside the region.
+ */
 const STORE_OUTCOMES = `update meridian.mixed_request set outcome = ($2::text[])[array_position($1::uuid[], id)], at_ms = meridian.now_ms(),
     document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}), 'submitted_ms', at_ms)
   where id = any($1::uuid[]) and outcome is null returning meridian.durable()`
@@ -174,21 +192,28 @@ export class RequestStore {
     return this.#query('requests', READ, [ids])
   }
 
-  /** The document of a request as a home of release 0.7.0 needs it. */
+  /**
+   * Converts a request's document for a home of release 0.7.0. That home needs queries for the rows to which the foreign keys
+   * refer, and would refuse the deletion of a claim that this database has not replicated yet.
+   */
   async forOldHome(document: string): Promise<string> {
     const sql = `select (${FOR_OLD_HOME})::text from (select ${WITHOUT_UNSEEN_CLAIMS} from (select $1::jsonb) given (document)) known (document)`
     return (await this.#connections.use((db) => value<string>(db, sql, [document]))) ?? document
   }
 
-  /** Makes the agent compare all claims with their rows. */
+  /**
+   * Makes the agent compare all claims with their rows, by noting that any table (0) may have been written without its claims.
+   */
   async askForRepair(): Promise<void> {
     await this.#query('repair', 'select meridian.note_unclaimed(0)')
   }
 
   /** Stores the first vote, and wakes the waiting transaction. */
   async storeVote(id: string, vote: Prepared | MixedRefusal): Promise<void> {
-    // A transaction under REPEATABLE READ can learn only `yes`, `retry` or `no`, because its snapshot hides the refusal. A
-    // violated unique or exclusion constraint counts as `retry`, because the next attempt will see the other row.
+    // A transaction under REPEATABLE READ can learn only `yes`, `retry` or `no`, because its snapshot hides the refusal.
+    // `retry` covers rollbacks such as deadlocks (40), operator intervention (57), and a home without free prepared
+    // transactions (53400). A violated unique or exclusion constraint (23505, 23P01) counts too, because the next attempt will
+    // see the other row.
     const row: Vote =
       'gid' in vote
         ? { id, vote: 'yes', ...vote }
@@ -231,15 +256,20 @@ const idsOf = (items: readonly { readonly id: string }[]): string[] => items.map
 
 /**
  * Adds the global rows of a request to the quarantine, the table `meridian.lost`. They are lost because a failover took the
- * transaction's tenant from this database. The entry names that tenant, and the generation (the number of the ownership) under which
- * this database had it, so an operator finds it both under the tenant and under the outage. It is stored under the first shard, to
- * which global rows belong. It has the time of the request, so it is listed before the tenant's rows of the same transaction.
+ * transaction's tenant from this database. The entry has:
+ *
+ * - The first shard (`first`), to which global rows belong.
+ * - The tenant, and its generation here (`owned`), a number that rises with each new owner and so identifies the failover.
+ * - The time of the request, so that it is listed before the tenant's rows of the same transaction.
+ * - The changes, and an SQL script that repeats them.
  */
 async function listAsLost(db: Database, type: KeyType, id: string): Promise<void> {
   const tables = [...(await tableFacts(db)).values()]
   const sql = 'select document from meridian.mixed_request where id = $1 for update'
   const request = await value<{ tenant: string | null; changes: ChangedRow[] }>(db, sql, [id])
+  // Global rows count as rows of the home tenant, the lowest value of the tenant column's type.
   const tenant = request?.tenant ?? homeTenant(type)
+  // Meridian's own rows, such as claims, are left out, except for tombstones, which record the keys of deleted global rows.
   const changes = (request?.changes ?? [])
     .filter(({ schema, table }) => schema !== 'meridian' || table === 'tombstone')
     .map((row) => changeOf(row, tables, homeTenant(type)))
@@ -259,6 +289,7 @@ async function listAsLost(db: Database, type: KeyType, id: string): Promise<void
 
 /** Converts a change of a request to the form in which the quarantine lists lost changes. */
 function changeOf({ schema, table, old, new: row }: ChangedRow, tables: readonly TableFacts[], tenant: string): Change {
+  // A table that has been dropped since has no known columns, and `only` then keeps the whole row.
   const { columns, primaryKey } = tables.find((each) => each.schema === schema && each.name === table) ?? DROPPED
   const only = (image: Image, names: readonly string[]): Image =>
     Object.fromEntries(Object.entries(image).filter(([name]) => names.length === 0 || names.includes(name)))

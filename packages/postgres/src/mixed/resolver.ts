@@ -21,18 +21,25 @@ const REPORT_AFTER_MS = 5_000
 const ANSWER_MS_MAX = 5_000
 const PEER_CONNECTION = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
 
-/** Meridian's prepared transactions in this database that are older than `RESOLVE_AFTER_MS`, the oldest first. */
+/**
+ * Meridian's prepared transactions in this database that are older than `RESOLVE_AFTER_MS`, the oldest first. Any role can
+ * choose such a gid, so only those count whose owner has the rights of the role that owns Meridian's tables.
+ */
 const LEFT_BEHIND = `select gid, "ageMs" from pg_prepared_xacts, abs(date_part('epoch', now() - prepared) * 1000) "ageMs"
   where database = current_database() and starts_with(gid, '${GID_PREFIX}') and pg_has_role(owner, (
     select relowner from pg_class where oid = 'meridian.installation'::regclass), 'usage') and "ageMs" > ${RESOLVE_AFTER_MS} order by prepared`
 
 /**
- * Ends the prepared transactions that other agents have left in this database, which is or was the home (see
- * `stored/mixed/protocol.ts`). They lock global rows, and hold up moves of the home, migrations and new replication slots.
+ * Ends the prepared transactions that other agents have left in this database, which is or was the home. They lock global rows,
+ * and hold up moves of the home, migrations and new replication slots.
  */
 export class Resolver {
   /** The warning for `meridian status`, about the oldest prepared transaction that could not be ended. */
   notes: readonly string[] = []
+  /**
+   * `self` names this database, and `peers` are the others. `session` has its polled `state`, and the connection pool
+   * `forSteps`.
+   */
   readonly #parts: MixedParts
 
   constructor(parts: MixedParts) {
@@ -43,7 +50,8 @@ export class Resolver {
     const { session, clock, log } = this.#parts
     for (;;) {
       await clock.sleep(POLL_EVERY_MS, signal)
-      // The agent's regular poll shows the oldest open transaction that has written, prepared or not. Without one, no query is needed.
+      // `writers` has the oldest open transaction that has written, prepared or not, in this database (`isHere`) and in the
+      // server's others. If this database has none, no query is needed.
       if (!session.state.writers.some(({ isHere }) => isHere)) this.notes = []
       else
         await this.#resolveAll(signal).catch((error: unknown) => {
@@ -70,6 +78,8 @@ export class Resolver {
     const { self, session, log } = this.#parts
     const { origin, request, tenant } = parseGid(gid)
     let isTakenOver = false
+    // `resolve` returns the origin's decision. Without an answer it returns `rollback` if the origin has lost the tenant, and
+    // else undefined. `meridian.decision_for` gives `commit` or `rollback`, and NULL while the origin's transaction still runs.
     const decision = await resolve({
       askOrigin: () =>
         this.#ask<Decision>(origin, 'select meridian.decision_for($1, $2)', [request, gid], signal).then(
@@ -83,8 +93,10 @@ export class Resolver {
       return `only the database of ${origin} knows whether to commit. If it is lost for good, run at ${self}: ROLLBACK PREPARED ${quoteText(gid)}`
     const end = async (db: Database): Promise<void> => {
       // The tenant's rows may have survived the takeover, while this rollback drops their claims, the rows that reserve their
-      // unique values. So the home accepts no new claim until it has fetched those of this tenant.
+      // unique values. So `doubtClaimsOf` makes the home accept no new claim until it has fetched those of this tenant.
       if (isTakenOver && tenant !== null) await doubtClaimsOf(db, tenant)
+      // This one commit waits for the synchronous standbys inside the region. The pooled connection then gets its usual setting
+      // back.
       await db.query(WAIT_INSIDE_REGION)
       await endPrepared(db, gid, decision)
       await db.query('set synchronous_commit = local')
@@ -94,7 +106,10 @@ export class Resolver {
     return undefined
   }
 
-  /** Whether some database other than `node` accepts writes of the tenant now. */
+  /**
+   * Whether some database other than `node` accepts writes of the tenant now. `meridian.open_token` is NULL in one that does
+   * not.
+   */
   async #isOpenOutside(node: string, tenant: string, signal: AbortSignal): Promise<boolean> {
     const others = [this.#parts.self, ...this.#parts.peers.keys()].filter((other) => other !== node)
     const tokens = await Promise.allSettled(

@@ -21,8 +21,9 @@ import type { RecoveryTarget } from './target.ts'
 // 2. The agents, which manage one database each, stop all writes, and each database receives the last rows of the others.
 // 3. Each database reads its target, and proves that the pause still holds. Then writes resume.
 //
-// To pause writes, the command records a migration that changes nothing (see `schema/run/record.ts`). So, as for any migration,
-// the agents end the pause when it exceeds its limit, or when this process disconnects after an error or a kill.
+// To pause writes, the command records a migration that changes nothing, as a row of `meridian.migration` in each database. So,
+// as for any migration, the agents end the pause when it exceeds its limit, or when this process disconnects after an error or
+// a kill.
 
 /**
  * The pause begins this long after a full second of the clock. The target's time is a full second, so the pause must last until
@@ -41,7 +42,7 @@ export const planPoint = (options: PointOptions): Promise<{ databases: string[];
     Promise.resolve({ databases: members.map(({ node }) => node).toSorted(), pauseMsMax: pauseMs }),
   )
 
-/** @throws MeridianError UNAVAILABLE if the point is not proven; REGION_BUSY during a schema change */
+/** @throws MeridianError UNAVAILABLE unless every target provably lies inside the pause; REGION_BUSY during a schema change */
 export const createPoint = (options: PointOptions): Promise<RestorePoint> =>
   whenReady(options, async (databases) => {
     const { name, keyspace, clock, signal, note } = options
@@ -74,6 +75,8 @@ async function whenReady<T>(options: PointOptions, work: (databases: Databases) 
     await databases.each(async (db) => {
       if ((await readPoints(db)).some((point) => point.name === name))
         throw new MeridianError('INVALID_ARGUMENT', `the restore point ${name} exists. Choose another name`)
+      // The value is whether a schema change is under way. The advisory lock makes later ones wait until this command
+      // disconnects.
       if (await value<boolean>(db, `select ${HAS_ROLLOUT}, pg_advisory_lock(${LOGIN_LOCKS.changes})`))
         throw new MeridianError(
           'REGION_BUSY',
@@ -82,6 +85,7 @@ async function whenReady<T>(options: PointOptions, work: (databases: Databases) 
     })
     // A transaction that somebody has left open must fail the command before it makes other writers wait.
     await awaitOldWriters(databases).catch(refuse)
+    // Wait until all databases accept writes and replication is current, so that the pause is short.
     await databases.awaitReady()
     assertAgreement(databases)
     return await work(databases)
@@ -93,7 +97,10 @@ async function whenReady<T>(options: PointOptions, work: (databases: Databases) 
   }
 }
 
-/** Refuses if the databases differ in their schema version, or if two of them own (`leading`) the same tenants. */
+/**
+ * Refuses if the databases differ in their schema's progress (`level`), or if two of them own the same tenants. A database's
+ * `copies` are its ranges of tenants, and it owns those in the state `leading`.
+ */
 function assertAgreement({ members }: Databases): void {
   if (new Set(members.map(({ state }) => state.schema.level)).size > 1)
     refuse('the databases have different versions of the schema')
@@ -111,6 +118,7 @@ function targetsInPause(databases: Databases, id: string, interrupted: AbortSign
   let awaited = 'a transaction is still open, or a database does not answer'
   const pause = async (signal: AbortSignal): Promise<RecoveryTarget[]> => {
     try {
+      // `quiesce` is step 1. `pauseRecord` then makes the agents stop all writes, for the rest of the time limit.
       await quiesce(databases, id, signal, (writer) => (awaited = writer))
       awaited = 'a database does not answer'
       await Promise.all([

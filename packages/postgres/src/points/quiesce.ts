@@ -14,7 +14,8 @@ import { awaitRunning } from './running.ts'
 // waiting transactions through. That also keeps one slow transaction from stopping all tenants.
 //
 // `createPoint` (`create.ts`) calls this file. It pauses writes by recording a migration that changes nothing, in the table
-// `meridian.migration` (see `schema/run/record.ts`).
+// `meridian.migration`. Each database's agent, the process that manages it, ends the pause if the recording session
+// disconnects.
 
 /** How long a proxy gets to confirm a notification. A late proxy can make a transaction fail with 40001, but cannot spoil the point. */
 const PROXY_MS_MAX = 1_000
@@ -28,6 +29,7 @@ const ROUND_GROWTH = 1.5
 /** How long an admitted transaction gets to reach its database. */
 const ARRIVAL_SECONDS = 0.05
 
+/** Takes each database's description of a writer that is still open, and returns the first one, with its database's name. */
 const firstWriter = (writers: readonly (string | undefined)[], { members }: Databases): string | undefined =>
   members.flatMap(({ node }, at) => (writers[at] === undefined ? [] : `${node}: ${writers[at]}`))[0]
 
@@ -52,9 +54,11 @@ export async function quiesce(
 ): Promise<void> {
   const { pauseMs } = databases
   let roundMs = FIRST_ROUND_MS
+  // The first round opens the record without a time limit, so the agents stop no writer yet. `pauseSql` notifies the proxies to
+  // hold new transactions back, and `awaitProxies` waits until they have confirmed that.
   let begin = (db: Database): Promise<unknown>[] => [
     openRecord(db, id, undefined),
-    // The timeout releases the record if this process is suspended.
+    // If this process is suspended, the timeout ends its session, and with it the pause.
     db.query(`set idle_session_timeout = ${Math.ceil(pauseMs)}; ${pauseSql(pauseMs)}`),
     awaitProxies(db, PROXY_MS_MAX),
   ]

@@ -21,7 +21,7 @@ import { waitSql } from '../stored/wait-sql.ts'
 
 /** Where the recovery of one database must stop. `lsn` and `time` give the same rows. */
 export interface RecoveryTarget {
-  /** The node of the database's agent. */
+  /** The database's name in the cluster: the id of its node. */
   readonly database: string
   readonly address: string
   readonly systemIdentifier: string
@@ -41,11 +41,13 @@ export interface RecoveryTarget {
  */
 export const recoveryTime = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}+00:00`
 
-/** SQL: whether a rollout has begun a version of the schema here, and has not completed it. */
+/** SQL: whether a schema change (a rollout) has begun a version of the schema here, and has not completed it. */
 export const HAS_ROLLOUT = 'exists (select from meridian.schema_version, meridian.schema where version > completed)'
 
 /**
- * SQL for the reason why no target can be taken now, or NULL. A mixed transaction commits in two databases, by two-phase commit.
+ * SQL for the reason why no target can be taken now, or NULL. The pause holds while its record in `meridian.migration` is in
+ * force, and no range of tenants (`meridian.shard`) is open for writes. A mixed transaction commits in two databases, by
+ * two-phase commit, so one that is still prepared could be restored by half.
  */
 const OBSTACLE = `select case
   when not ${MIGRATION_PAUSES} or exists (select from meridian.shard where state = 'open') then 'its pause has ended early'
@@ -53,10 +55,15 @@ const OBSTACLE = `select case
     then 'a mixed transaction is still prepared'
   when ${HAS_ROLLOUT} then 'a schema change has begun' end`
 
+/** The barrier in the database's own last mark, and in that of each incoming stream. Null where the sender is not paused. */
 const barriersOf = ({ marks }: DatabaseState): Map<string, string | null> =>
   new Map(marks.map(({ id, barrier }) => [id, barrier]))
 
-/** What must not change during the pause: the ranges that the database owns, and its schema. */
+/**
+ * What must not change during the pause: the ranges that the database owns (`leading`), and its schema. A range's `generation`
+ * rises with each new owner. `level` is the progress of the schema versions, `freezes` counts the changes that were made while
+ * writes were paused, and `tables` is a digest of the table names.
+ */
 const layoutOf = ({ copies, schema, tables }: DatabaseState): unknown => ({
   owned: new Set(
     copies.flatMap((copy) => (copy.state === 'leading' ? `${copy.shard} ${copy.position.generation}` : [])),

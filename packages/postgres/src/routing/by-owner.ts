@@ -7,8 +7,14 @@
 // to tenants, and its `reach` is `none` if it uses no tenant table. An owner is `unasked` until the statement's keys have been
 // looked up, `missing` if a key has no row here, and `frozen` if it is this database, but a move has closed its fence.
 //
-// `keepsToOwned` is set in a session that deals only with this database's own tenants. `unproven` describes code that the
-// analyzer cannot follow. `mayGo` tells whether the transaction can still leave its database. `facts.ts` defines all facts.
+// `keepsToOwned` is set in a session that deals only with this database's own tenants. A session `hasTenant` if it has named
+// one, and so runs at its owner. A transaction `isAway` if the proxy has led it out of its session's or tenant's database, and
+// `mayGo` tells whether it can still leave. `unproven` describes code that the analyzer cannot follow.
+//
+// The proxy polls each database for the state of its copy, which is `current`, `late`, or `absent` if it lacks tenants.
+// `hasPolled` means that the last poll is newer than the statement. A database `isFollowing` if its copy is complete and hardly
+// lags. A statement `isOverdue` once it has waited as long as the proxy allows. An `ask` makes the proxy fetch a fact, and call
+// again.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { actionForOwner, needsLatest, RUNS_UNPROVEN } from './demands.ts'
@@ -44,6 +50,7 @@ export function routeByOwner(at: Situation): Route {
     return mayGo(at, 'anywhere')
       ? { kind: 'go', to: 'session-database', reason: 'uses-regional-state' }
       : refuse(refusal('tied-to-region', { use: regional }))
+  // `action` is set if the statement does what only an owner can do. It is a phrase for errors, such as `locks rows`.
   const action = actionForOwner(at)
   if (reach === 'none')
     return action === undefined || session.keepsToOwned ? run('no-tenant-rows') : atUnknownOwner(at, action)
@@ -51,19 +58,27 @@ export function routeByOwner(at: Situation): Route {
   if (reach === 'insert' && pins.length === 0) return run('fence-decides')
   if (session.keepsToOwned && reach !== 'insert' && !writes.has('global')) return run('owned-rows-only')
   if (at.owner === 'here') return run('owned-here')
+  // The statement only inserts into tenant tables, and most likely for the session's tenant. The fence sees each row.
   if (session.hasTenant && !transaction.isAway && onlyInserts === true && at.owner === 'unknown')
     return run('fence-decides')
   if (action !== undefined) return atOwner(at, action)
-  // The proxy adds a condition to a COPY FROM in a Query, which stops it at the first row of another owner.
+  // `copyTenant` is the tenant column of a COPY FROM STDIN. In a simple Query, the proxy adds a condition on that column, which
+  // stops the COPY at the first row of another owner.
   if (copyTenant !== undefined && statement.isQuery) return run('fence-decides')
   return routeWrite(at) ?? routeRead(at)
 }
 
-/** Whether the fence is certain to refuse a statement for its global row. Going at once keeps that error out of the log. */
+/**
+ * Whether the fence is certain to refuse the global row that a statement inserts, after which the proxy would replay it at the
+ * home. Going there at once keeps that error out of the log. With the proxy's checks switched off, no statement goes early.
+ */
 const wouldBeRefused = ({ insertsGlobalRow }: StatementAnalysis, facts: Facts): boolean =>
   insertsGlobalRow === true && areChecksOn(facts) && facts.transaction.wouldReplayAtHome()
 
-/** Whether a statement may have to go to the home, although it locks nothing. */
+/**
+ * Whether a statement may have to go to the home, although it locks nothing. `searchesGlobal` marks an UPDATE or DELETE of
+ * global rows, which could miss one on a lagging copy. `homeOnly` describes what only the home can do, such as changing a role.
+ */
 export function mayNeedHome(analysis: StatementAnalysis, facts: Facts): boolean {
   if (wouldBeRefused(analysis, facts)) return true
   const mayMissRows = analysis.searchesGlobal === true && !facts.database.isFollowing()
@@ -81,10 +96,11 @@ function routeToHome(at: Situation): Route | undefined {
   // A session with a tenant is not sent to the home for a lock. It may lock global rows only if its tenant is there.
   if (locks.has('global') && !session.hasTenant)
     return mayGo(at, 'anywhere') ? goHome('locks-global-rows') : refuse(refusal('global-lock-after-write'))
-  // Without a complete copy here, the home may lack a tenant too, and could not repeat even a write that has found no row.
+  // A transaction that has written global rows here does not leave for this reason. Nor does one that may have written a tenant
+  // in a database that lacks some: the home may lack that tenant too, and could then not repeat the write.
   const writesGlobalHere = transaction.hasWrittenGlobal || (transaction.mayHaveWritten && database.state === 'absent')
   // An UPDATE or DELETE of global rows is normally rerouted when the fence refuses a row. A lagging copy may lack that row,
-  // so the statement would silently change nothing.
+  // so the statement would silently change nothing. `isAtomic` means that the text is a single query or data change.
   const mayMissRows =
     searchesGlobal === true && reach === 'none' && statement.isAtomic && !writesGlobalHere && !database.isFollowing()
   return (mayMissRows || wouldBeRefused(analysis, facts)) && mayGo(at, 'home')
@@ -99,7 +115,8 @@ function routeWrite(at: Situation): Route | undefined {
   if (at.owner === 'frozen') return awaitFence(at, 'writes-tenant')
   if (at.owner !== 'elsewhere') return undefined
   if (mayGo(at, 'owner')) return goToOwner(at, 'writes-tenant')
-  // The transaction cannot leave. With a copy, the write may still run here: it matches no row, or the fence refuses it.
+  // The transaction cannot leave. With a copy, the write may still run here: it matches no row, or the fence refuses it. The
+  // replay after such a refusal could not succeed if the transaction is tied to its region or to the home.
   const mayTryHere = regionalUseOf(at) === undefined && copyFor(at) !== 'absent' && !needsHome(at.analysis)
   return mayTryHere ? undefined : refuseOtherOwner(at, 'writes rows')
 }
@@ -107,10 +124,13 @@ function routeWrite(at: Situation): Route | undefined {
 /** A read uses a current copy, or else goes to its owner. */
 function routeRead(at: Situation): Route {
   const { transaction, database, statement } = at.facts
+  // `needsLatest`: the statement must not miss a row that was committed a moment ago, as a write that searches must not.
   if (at.owner === 'unasked' && needsLatest(at)) return lookUpKeys(at)
   const copy = copyFor(at)
+  // Under REPEATABLE READ, a current copy is of no use if the snapshot was taken while it lagged (`hasOldSnapshot`).
   if (copy === 'current' && !transaction.hasOldSnapshot()) return onCopy(at)
-  // A copy that follows all owners will have the commits that forwarding or an advisory lock demands in a moment.
+  // A copy must be newer than the session's last advisory lock (`isOlderThanLock`), and newer than a transaction that has come
+  // from a database without all tenants (`isForwarded`). A copy that follows all owners gets there in a moment.
   const isCatchingUp =
     copy === 'late' && (transaction.isForwarded || database.isOlderThanLock) && database.isFollowing()
   if (isCatchingUp && !statement.isOverdue()) return wait('copy')
@@ -126,6 +146,7 @@ function routeRead(at: Situation): Route {
 function onCopy(at: Situation): Route {
   const copy = copyFor(at)
   if (copy !== 'current' || at.facts.transaction.hasOldSnapshot()) return routeWithoutCopy(at, copy)
+  // `hasLatest`: the copy has every commit from before the statement arrived.
   return at.facts.database.hasLatest || !needsLatest(at) ? run('current-copy') : routeWithoutCopy(at, 'late')
 }
 
@@ -149,6 +170,7 @@ const awaitFence = (at: Situation, reason: RouteName): Route =>
  */
 function atUnknownOwner(at: Situation, action: string): Route {
   const { database, statement } = at.facts
+  // In the state `owner`, the database has all ranges of tenants, but one is frozen, and may open here again.
   if ((!database.hasPolled || database.state === 'owner') && !statement.isOverdue()) return wait('ownership')
   if (action !== RUNS_UNPROVEN) return refuse(refusal('needs-one-owner', { action, cause: causeOf(at) }))
   return refuse(refusal('not-safe-on-copy', { cause: at.analysis.unproven ?? '', remedy: remedyForUnproven(at) }))

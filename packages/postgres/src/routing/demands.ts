@@ -8,7 +8,7 @@
 
 import type { Situation } from './facts.ts'
 
-/** The action of code that the analyzer cannot follow. */
+/** What {@link actionForOwner} returns for code that the analyzer cannot follow. */
 export const RUNS_UNPROVEN: string = 'may write or lock rows'
 
 /** Returns what a statement does that only the owner of its rows can do, as a phrase that continues "this statement". */
@@ -16,13 +16,19 @@ export function actionForOwner({ analysis, facts: { session, transaction }, owne
   const { locks, ownerOnly, unproven, reach } = analysis
   if (locks.has('tenant')) return 'locks rows'
   if (ownerOnly !== undefined) return `${ownerOnly} for rows`
+  // PostgreSQL detects serialization conflicts only among the transactions of one database, so such reads must run at the
+  // owner.
   if (session.isSerializable && reach !== 'insert' && reach !== 'none') return 'reads as serializable rows'
-  // By naming a tenant, a session has chosen the owner for what the analyzer cannot follow.
+  // A session that has named a tenant (`hasTenant`) already runs at its owner. Code that the analyzer cannot follow may run
+  // there, unless the statement itself names tenants with a known owner.
   const isChosen = session.hasTenant && !transaction.isAway && (reach === 'none' || owner === 'unknown')
   return unproven === undefined || isChosen ? undefined : RUNS_UNPROVEN
 }
 
-/** Whether a statement must not miss a row that its owner has committed a moment ago. */
+/**
+ * Whether a statement must not miss a row that its owner has committed a moment ago. That holds if its writes depend on the
+ * rows that it reads (`analysis.needsLatest`), or if it would write or lock by a key whose row may not have arrived here yet.
+ */
 export const needsLatest = (at: Situation): boolean =>
   at.analysis.needsLatest === true ||
   (at.owner === 'missing' && (at.analysis.writes.has('tenant') || actionForOwner(at) !== undefined))

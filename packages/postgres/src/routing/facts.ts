@@ -41,23 +41,28 @@ interface SessionFacts {
   readonly keepsSnapshot: boolean
   /** `meridian.rows` is `owned`: the session deals with the rows of this database only. */
   readonly keepsToOwned: boolean
-  /** `meridian.regional`: the features that the session is content to share only within its database. */
+  /**
+   * `meridian.regional`: the features, such as advisory locks or NOTIFY, that need to work only among this database's sessions.
+   */
   readonly regional: readonly PerDatabase[]
 }
 
 export interface TransactionFacts {
-  /** The database is not idle. Otherwise the statement begins its transaction. */
+  /** A transaction is open in the database. Otherwise the statement begins its transaction. */
   readonly isOpen: boolean
   /** The database has answered every message so far. */
   readonly isAnswered: boolean
   /** After an error, the database rejects statements until a ROLLBACK or a Sync. */
   readonly hasFailed: boolean
   readonly isReplaying: boolean
-  /** The transaction is open and sound, and the proxy is free to roll it back and begin it again. */
+  /** The transaction is open and has not failed, and the proxy is free to roll it back and begin it again. */
   readonly mayBeginAgain: boolean
   /** The transaction is routed by another tenant than its session: it has named one, or the proxy has chosen one for it. */
   readonly isDiverted: boolean
-  /** The proxy has led the transaction away from the database of its tenant, or of its session. */
+  /**
+   * The proxy has led the transaction to another database than that of its tenant or session, as to the home for a global
+   * write.
+   */
   readonly isAway: boolean
   /** The transaction has left a database that lacks some tenants. */
   readonly isForwarded: boolean
@@ -106,7 +111,10 @@ interface DatabaseFacts {
   readonly hasChecksForTenants: boolean
   /** This is the reading database, in which the proxy runs sessions without a tenant. */
   readonly isReading: boolean
-  /** The proxy's catalog, by which it has analyzed the statement, is known to match the schema. */
+  /**
+   * The proxy's catalog, its cached description of the schema by which it has analyzed the statement, is known to be up to
+   * date.
+   */
   readonly isCatalogFresh: boolean
   /** The last poll was sent after the statement had arrived. */
   readonly hasPolled: boolean
@@ -132,6 +140,7 @@ interface DatabaseFacts {
 
 /** The client's message, which is a Query or a Bind. */
 interface StatementFacts {
+  /** The message is a simple Query. */
   readonly isQuery: boolean
   /** The statement's result may be read later: it is a Bind, or opens a cursor. */
   readonly isReadLater: boolean
@@ -160,7 +169,7 @@ interface StatementFacts {
  * Who owns the tenants that a statement names.
  *
  * - `here`: this database. Also if its values can match no row.
- * - `frozen`: this database by the map, but its fence is not open.
+ * - `frozen`: this database, but its fence admits no writes at the moment, as during a move.
  * - `elsewhere`: one other database.
  * - `unasked`: it names rows by their keys, whose tenants have not been looked up yet.
  * - `missing`: this database has no row with one of its keys.
@@ -193,15 +202,23 @@ interface Answers {
   /** Whether a statement, or one part of it (its write or its read), names no other tenant than that of the session. */
   namesOnlySessionTenant(part: StatementAnalysis): boolean
   ownerOf(part: StatementAnalysis): Owned
-  /** Which rows the look-ups of keys can see: `some` under row-level security, and `none` for lack of a privilege. */
+  /**
+   * Which rows the look-ups, the queries that find a key's tenant, can see: `some` under row-level security, and `none` for
+   * lack of a privilege.
+   */
   readonly visibleRows: 'all' | 'some' | 'none' | undefined
   /** The next owner at which to look for a missing row. `moving`: all have been asked, but some tenants were unavailable. */
   readonly nextOwner: Owned | 'moving' | undefined
-  /** The owner of the tenants that the probes have found. They are not conclusive if those could be any. */
+  /**
+   * The owner of the tenants that the probes have found. `isConclusive` is false if the probes could not narrow the tenants
+   * down.
+   */
   probed(extent: ProbeExtent): (Owned & { readonly isConclusive: boolean }) | undefined
   /** The session's state that cannot move, in words. */
   readonly obstacles: readonly string[] | undefined
-  /** Those of the statement's `possibleUses` that the database has not ruled out. */
+  /**
+   * Of the per-database features that the statement may or may not use (`possibleUses`), those that a query has not ruled out.
+   */
   readonly confirmedUses: readonly PerDatabase[] | undefined
   /** The statement changes the definition of temporary relations only. */
   readonly isShadowed: boolean | undefined
@@ -209,7 +226,10 @@ interface Answers {
   readonly keepsOwnLocks: boolean | undefined
 }
 
-/** One part of a statement, with the facts and with the owner of its rows as far as that is known. */
+/**
+ * One part of a statement, with the facts and with the owner of its rows as far as that is known. Most statements are one part.
+ * One that writes a known tenant and reads all tenants has two: the write and the read.
+ */
 export interface Situation extends Owned {
   readonly analysis: StatementAnalysis
   readonly facts: Facts
@@ -227,11 +247,17 @@ export interface Situation extends Owned {
 export const areChecksOn = ({ session, database }: Facts): boolean =>
   session.hasTenant ? database.hasChecksForTenants : database.hasChecks
 
-/** Whether a statement calls `meridian.owns`, whose result would change if another database answered it. */
+/**
+ * Whether a statement calls `meridian.owns`, which tells whether the running database owns a tenant, and would get its answer
+ * from the wrong database: the transaction has left its own, or would have to because that lacks tenants.
+ */
 export const asksOwnership = ({ analysis, facts }: Situation): boolean =>
   analysis.callsOwns === true && (facts.transaction.isForwarded || facts.database.state === 'absent')
 
-/** Returns the state of the copy of other owners' tenants that the statement may use in this database. */
+/**
+ * Returns the state of the copy of other owners' tenants that the statement may use in this database: `late` if it lags or is
+ * still being built, and `absent` if it lacks tenants for good, or the statement may not use it.
+ */
 export function copyFor(at: Situation): 'current' | 'late' | 'absent' {
   if (asksOwnership(at)) return 'absent'
   const { database } = at.facts

@@ -1,4 +1,6 @@
-// The rules for where a statement runs, and the names of their reasons. Only Meridian's own packages use them.
+// The entry point of the rules by which the proxy decides in which region's database a statement runs, or why it is refused.
+// `route` makes that decision from the `Facts` about a session. `REFUSALS` and `ROUTES` have the stable names of its reasons.
+// Only Meridian's own packages use these exports.
 
 /** @internal */
 export { reasonDetail, reasonIn } from '../db/refusal-text.ts'

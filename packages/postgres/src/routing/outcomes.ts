@@ -18,9 +18,11 @@ interface Run {
     | 'owns-all-tenants'
     | 'transaction-has-failed'
     | 'ends-transaction'
+    /** The statement uses only the tenant that its session has named. */
     | 'named-tenant'
     | 'no-tenant-rows'
     | 'owned-here'
+    /** The session has limited itself to this database's own tenants, by `SET meridian.rows = 'owned'`. */
     | 'owned-rows-only'
     | 'current-copy'
     /** The database's triggers refuse each row of a tenant that it does not own. */
@@ -29,7 +31,12 @@ interface Run {
 }
 
 /**
- * The statement runs in another place.
+ * The statement runs in another place:
+ *
+ * - `owner`: the owner of the tenant whose encoded id is `key`.
+ * - `session-database`: the database of the session, which its transaction had left.
+ * - `complete-copy`: another owner that has a copy of all tenants.
+ * - `lock-connection`: the session's second connection, which keeps its advisory locks at the home.
  *
  * @internal
  */
@@ -41,8 +48,9 @@ export type Go = { readonly kind: 'go' } & (
 )
 
 /**
- * The statement is routed again after the database has sent its outstanding `responses`, or after the next poll of the
- * database, which may show a matching `catalog`, a current `copy`, or which ranges the database owns (`ownership`).
+ * The statement is routed again after the database has sent its outstanding `responses`, or after the proxy's next poll of the
+ * database. That poll may show that the proxy's cached schema is up to date (`catalog`), that the `copy` is current, or which
+ * ranges of tenants the database owns (`ownership`).
  */
 interface Wait {
   readonly kind: 'wait'
@@ -53,7 +61,7 @@ interface Refuse {
   readonly kind: 'refuse'
   readonly reason: RefusalName
   readonly refusal: Refusal
-  /** The feature that the statement may not use in this database, if that is the cause. */
+  /** Set if the cause is a feature that each database has for itself, such as advisory locks or NOTIFY. */
   readonly use?: PerDatabase
 }
 
@@ -89,9 +97,15 @@ interface Duties {
   readonly mayLeaveOut?: boolean
   /** The checks are off, and would have intervened. The statement is counted. */
   readonly isUnchecked?: boolean
-  /** These probes have found the statement's tenants, and may have to be repeated before the client gets its result. */
+  /**
+   * Probes in this database (`local`), or at all owners (`remote`), have found the statement's tenants. They may have to be
+   * repeated before the client gets its result.
+   */
   readonly reliesOnProbes?: ProbeExtent
-  /** Only the settings in this analysis let the statement run here, so they must still hold when its rows are fetched. */
+  /**
+   * The statement may run here only because a session setting names its tenant, as this analysis describes. The setting must
+   * still do so when the rows of its cursor or portal are fetched.
+   */
   readonly reliesOnSettings?: StatementAnalysis
   /** The statement uses advisory locks or notifications at the home, which end if the home moves. */
   readonly usesHome?: boolean

@@ -22,6 +22,11 @@
 //
 // A `Situation` is a part with the facts and its `owner`: `here`, `elsewhere`, `frozen` (here, but paused, as for a move),
 // `unasked` (a look-up has yet to run), `missing` (a look-up has found no row), or `unknown` (no single owner can be named).
+//
+// `copyFor` gives the state of this database's copy: `current`, `late`, or `absent` if it lacks tenants. `mayGo` tells whether
+// the transaction can still leave. A session `hasTenant` if it has named one. It `keepsSnapshot` under REPEATABLE READ or
+// stricter, and `keepsToOwned` if it has limited itself to this database's own tenants. A statement `needsLatest` if it must
+// not miss a row that was committed a moment ago.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
@@ -41,6 +46,7 @@ export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   const { reach, writes, locks, regional, unproven } = analysis
   const needsSettings = reach !== 'none' || unproven !== undefined || mayNeedHome(analysis, facts)
   if (!needsSettings && locks.size === 0 && regional === undefined) return run('no-tenant-rows')
+  // The settings say how old a copy may be (`meridian.max_age`), and which isolation level applies.
   if (needsSettings && areChecksOn(facts)) {
     if (!facts.session.areSettingsKnown && !facts.transaction.hasFailed) return { kind: 'ask', reason: 'settings' }
     if (!facts.session.hasValidMaxAge && reach !== 'none') return refuse(refusal('invalid-max-age'))
@@ -68,17 +74,20 @@ function findOwner(unknown: Situation): Situation | Route {
   if (owned.owner === 'here') return { analysis, facts, owner: 'here' }
   // The database would reject a look-up in a failed transaction.
   if (owned.owner === 'unasked') return areChecksOn(facts) && transaction.hasFailed ? unknown : { ...unknown, ...owned }
+  // If this database lacks tenants, `completeCopy` is the state of another owner's copy of all, or undefined if none has one.
   const lacksRows = areChecksOn(facts) && copyFor(unknown) === 'absent'
   const at: Situation = { ...unknown, ...owned, completeCopy: lacksRows ? database.completeCopy() : undefined }
   if (at.owner !== 'missing' || transaction.hasFailed) return at
 
   // A look-up has found no row here. The rest decides whether the row may exist all the same, hidden or in another database.
   const onlyInserts = analysis.onlyInserts === true
-  // An application that chooses its own keys may insert a row before its parent, if the foreign key is deferred.
+  // An application that chooses its own keys (`isReusable`: neither generated nor a UUID) may insert a row before its parent,
+  // if the foreign key is deferred. `pins` are the statement's values that name tenants or keys.
   if (onlyInserts && session.hasTenant && analysis.pins.some(({ key }) => key?.isReusable))
     return { ...at, owner: 'unknown' }
   if (answers.visibleRows === undefined) return { kind: 'ask', reason: 'visible-rows', part: analysis }
-  // A view or a SECURITY DEFINER function may reach a row that the session itself cannot read.
+  // `none`: the session lacks the privilege for the look-up. A view or a SECURITY DEFINER function may reach the row all the
+  // same.
   if (answers.visibleRows === 'none' && !onlyInserts) return { ...at, owner: 'unknown' }
   return lacksRows && at.completeCopy === undefined ? searchOwners(at) : at
 }
@@ -88,7 +97,9 @@ function searchOwners(at: Situation): Situation | Route {
   const { analysis, facts } = at
   const { session, database, answers } = facts
   if (session.keepsToOwned || !mayGo(at, 'next-owner') || !database.hasOwners()) return at
-  // Probes ask all owners at once, and need no replay of the transaction.
+  // Probes ask all owners at once, and need no replay, so they come first unless they have failed to narrow the tenants down.
+  // They need conditions to query with (`probePlan`). They are not used if the statement's values have chosen the database for
+  // its writes (`targetPins`), or if it calls `meridian.owns`, whose result depends on the database (`asksOwnership`).
   const mayProbe =
     analysis.probePlan !== undefined &&
     analysis.targetPins === undefined &&
@@ -97,6 +108,7 @@ function searchOwners(at: Situation): Situation | Route {
   if (mayProbe && answers.probed('remote')?.isConclusive !== false) return at
   const { nextOwner } = answers
   if (nextOwner === undefined) return { kind: 'ask', reason: 'next-owner', part: analysis }
+  // `moving`: all available owners were asked, but some tenants are moving or unavailable, and may have the row.
   return nextOwner === 'moving' ? refuse(refusal('row-may-be-moving')) : { ...at, ...nextOwner }
 }
 
@@ -110,10 +122,12 @@ function routeFound(at: Situation): Route {
   const extent = probeExtent(at, outcome)
   if (extent === undefined) return confirmed(at, outcome)
 
+  // Probes need the connection, so the database must first answer all earlier messages.
   if (!at.facts.transaction.isAnswered) return wait('responses')
   const [probed, mayGoThere] = [at.facts.answers.probed(extent), mayGo(at, 'probed-owner')]
   if (probed === undefined) return { kind: 'ask', reason: 'probes', part: at.analysis, extent, mayGo: mayGoThere }
   const there: Situation = { ...at, owner: probed.owner, key: probed.key }
+  // `reliesOnProbes` tells the proxy that it may have to repeat the probes before the client gets its result.
   if (probed.owner === 'here' || probed.owner === 'frozen')
     return { ...confirmed(there, routeByOwner(there)), reliesOnProbes: extent }
   // After probes of this database only, forwarding is preferred to the owner that they found, because a copy of all tenants can
@@ -134,15 +148,19 @@ function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
   const { probePlan, reach, locks, ownerOnly } = at.analysis
   const { session, transaction, database } = at.facts
   if (probePlan === undefined || (at.owner !== 'unknown' && at.owner !== 'missing')) return undefined
+  // In the state `owner`, this database owns all ranges of tenants, so there is no other owner to find.
   if (transaction.hasFailed || session.isSerializable || asksOwnership(at) || database.state === 'owner')
     return undefined
+  // `local`: the statement selects its tenants through global rows, which this database has, so they likely have one owner.
   const isLocal = probePlan.selection === 'local'
   if (outcome.kind === 'wait') {
+    // The copy is still late after a fresh poll, and does not follow all owners, so waiting is unlikely to end soon.
     const isOutage = copyFor(at) === 'late' && database.hasPolled && !database.isFollowing()
     // A probe that is unlikely to help must not take the transaction's snapshot before the copy has caught up.
     if (!isOutage || (session.keepsSnapshot && !isLocal)) return undefined
   } else if (outcome.kind !== 'refuse' && !isForwarding(outcome)) return undefined
-  // A queue's FOR UPDATE would work only until two regions have jobs at once, so it is better refused from the start.
+  // This statement locks rows of any tenant, or reads what only an owner has (`ownerOnly`, such as `xmin`). With probes, a job
+  // queue's FOR UPDATE would work only until two regions have jobs at once, so it is better refused from the start.
   if ((locks.has('tenant') || ownerOnly !== undefined) && reach === 'open') return isLocal ? 'local' : undefined
   return shouldAskOwners(at, outcome) ? 'remote' : 'local'
 }
@@ -160,7 +178,8 @@ function shouldAskOwners(at: Situation, outcome: Route): boolean {
 /** With the checks off, every statement runs, and is counted if they would have intervened. */
 function withoutChecks({ analysis, facts }: Situation, outcome: Route): Route {
   if (outcome.kind === 'run') return outcome
-  // The database's triggers refuse a write of another owner's rows, and the proxy then reroutes it anyway.
+  // The database's triggers (the fence) refuse a write of another owner's rows, and the proxy then reroutes it anyway. So a
+  // write that would only have gone to its owner, or have looked its keys up, is not counted.
   const findsOwner =
     outcome.kind === 'go' ? outcome.to === 'owner' : outcome.reason === 'keys' && facts.database.isFollowing()
   return findsOwner && analysis.writes.has('tenant')
@@ -182,18 +201,23 @@ function confirmed(at: Situation, outcome: Route): Route {
   if (!transaction.isAnswered) return wait('responses')
   if (outcome.kind === 'run')
     return transaction.mayBeginAgain ? { kind: 'go', to: 'new-snapshot', reason: 'needs-latest-rows' } : outcome
+  // Going to the owner of a frozen tenant only means waiting here, and a return to the session's own database loses no state.
   const leaves =
     outcome.kind === 'go' && (outcome.to === 'owner' ? at.owner !== 'frozen' : outcome.to !== 'session-database')
   if (!leaves || !session.mayHaveObstacles || transaction.hasFailed) return outcome
   if (answers.obstacles === undefined) return { kind: 'ask', reason: 'obstacles' }
   if (answers.obstacles.length === 0) return outcome
-  // The statement's table may be a temporary one of the same name. If not, the database's triggers refuse the write.
+  // Try to run the statement here, because its table may be a temporary one of the same name. If it is not, the database's
+  // triggers refuse the write.
   const staying = routeByOwner({ ...at, hasObstacles: true })
   const state = answers.obstacles.join(' and ')
   return staying.kind === 'refuse' ? refuse(refusal('session-cannot-leave', { state })) : staying
 }
 
-/** Under REPEATABLE READ, a Parse or a look-up may have taken the snapshot before the copy had the latest commits. */
+/**
+ * Whether the copy has the latest commits now (`hasLatest`), but the transaction's snapshot may not. Under REPEATABLE READ, a
+ * Parse or a look-up may have taken it earlier. It can be replaced only while the client has read nothing from it.
+ */
 function needsNewSnapshot(at: Situation): boolean {
   const { session, transaction, database } = at.facts
   const isOnCopy = at.owner !== 'here' && at.owner !== 'frozen' && database.hasLatest && !session.keepsToOwned
@@ -206,9 +230,12 @@ function needsNewSnapshot(at: Situation): boolean {
  */
 function mayLeaveOut({ analysis, facts }: Situation): boolean {
   const { session, transaction, database, statement } = facts
+  // A transaction that has written a tenant is never replayed elsewhere. Global rows can be written again in any database.
   const mustStay = transaction.hasWritten && !transaction.hasWrittenOnlyGlobal
   if (!transaction.isOpen || transaction.hasFailed || mustStay || !areChecksOn(facts)) return false
+  // `isAtomic`: the text is a single query or data change.
   if (session.keepsSnapshot || session.keepsToOwned || !statement.isAtomic || !isPlainRead(analysis)) return false
+  // `completeOwners` tells whether `all`, `some` or `none` of the owners keep a copy of every tenant.
   if (database.state !== 'absent') return database.completeOwners() !== 'all'
   // A read of copied global rows is repeated, unless no database has all tenants, in which case no other could run it.
   return !analysis.touches.has('global') || database.isHome() === true || database.completeOwners() === 'none'
@@ -217,8 +244,10 @@ function mayLeaveOut({ analysis, facts }: Situation): boolean {
 /** Whether a statement reads rows of tenants, and leaves nothing behind on which the rest of its transaction could depend. */
 function isPlainRead(analysis: StatementAnalysis): boolean {
   const { reach, writes, locks, perDatabase, regional, unproven, ownerOnly, homeOnly, opensCursor } = analysis
+  // `isOpaque`: the statement may do more than its text shows. `perDatabase` lists features such as advisory locks.
   if (reach === 'none' || analysis.isOpaque || analysis.changesSettings || analysis.readsCursor) return false
   if (writes.size + locks.size + perDatabase.length > 0) return false
+  // Each of these, if set, ties the statement to one database, or leaves a cursor open.
   return (analysis.targetPins ?? regional ?? unproven ?? ownerOnly ?? homeOnly ?? opensCursor) === undefined
 }
 
@@ -227,6 +256,7 @@ function isPlainRead(analysis: StatementAnalysis): boolean {
  * that may be stale, so the replay must repeat it to prevent a lost update. Telling the two apart may need a look-up.
  */
 function leftOutUnlessStale(unknown: Situation, outcome: Route): Route {
+  // `isForwarded`: the transaction has already left a database that lacks tenants. No look-up is made then.
   if (unknown.facts.transaction.isForwarded) return { ...outcome, mayLeaveOut: true }
   const found = findOwner(unknown)
   if ('kind' in found) return found

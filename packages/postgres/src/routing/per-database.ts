@@ -6,6 +6,10 @@
 // This file routes or refuses the statements that use such features. `route` (`route.ts`) calls it, and a "use" is the name of
 // one feature, such as `notify`. The home is the database that writes the global tables, and an owner is the one database that
 // may write a tenant. A local table is not replicated. A route of the kind `ask` makes the proxy fetch a fact, and call again.
+//
+// A session `hasTenant` if it or its transaction has named a tenant, and then runs at that owner. With `hasLastingTenant`, that
+// name outlasts the transaction. Without `hasChecks`, the proxy's checks are switched off, and it only counts what it would
+// refuse.
 
 import { quoteName } from '../db/quoting.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
@@ -29,7 +33,11 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
   roles: 'makes a change of a role that the agents do not copy',
 }
 
-/** Whether the database owns all tenants. Undefined while the proxy's next poll of it may yet show that it does. */
+/**
+ * Whether the database owns all tenants. Undefined while the proxy's next poll of it may yet show that it does: the last poll
+ * is older than the statement, or has found the state `owner`, in which the database has all ranges but one may be paused for a
+ * move.
+ */
 const ownsAll = ({ database }: Facts): boolean | undefined =>
   database.ownsAll || (database.state === 'owner' || !database.hasPolled ? undefined : false)
 const isHome = ({ database }: Facts): boolean | undefined => database.isHome()
@@ -40,6 +48,7 @@ const IS_SAFE: Readonly<Record<PerDatabase, (facts: Facts) => boolean | undefine
   'row-locks': isHome,
   notify: isHome,
   'large-objects': isHome,
+  // An id from another database's sequence could be lower than the ids that the tenant's owner has generated.
   ids: (facts) => facts.session.hasTenant || facts.session.hasLastingTenant || ownsAll(facts),
   // Every later session of the same tenant finds the prepared transaction, through any proxy.
   'two-phase': (facts) => facts.session.hasLastingTenant || ownsAll(facts),
@@ -62,9 +71,12 @@ export function routeLockStatement({
 }: Facts): Route | undefined {
   if (lock === undefined) return undefined
   const takes = lock.takesSessionLock || lock.takesTransactionLock
+  // A session that does not use that second connection yet needs it only to take a lock while tenants have several owners.
   if (!session.usesLockConnection && (!takes || database.ownsAll || !database.hasChecks)) return undefined
   if (!transaction.isAnswered) return wait('responses')
   if (transaction.hasFailed) return run('transaction-has-failed')
+  // `keepsOwnLocks`: the session's own connection keeps its locks, because it has some already, or the session has asked for
+  // that.
   if (answers.keepsOwnLocks === undefined) return { kind: 'ask', reason: 'lock-settings' }
   if (!answers.keepsOwnLocks) return { kind: 'go', to: 'lock-connection', reason: 'advisory-lock' }
   // One connection has all locks of a session, because two would block each other.
@@ -84,12 +96,16 @@ export const usesOf = ({ perDatabase, locks, writes }: StatementAnalysis, hasTen
 export function routeUses(analysis: StatementAnalysis, facts: Facts, ofRows: Route): Route {
   const { session, transaction, database, statement, answers } = facts
   let uses = usesOf(analysis, session.hasTenant)
+  // The proxy's sessions without a tenant run in the reading database, so they see only its local tables.
   if (session.hasTenant && !database.isReading && statement.usesLocalTable()) uses = [...uses, 'tables']
+  // The text alone cannot decide these uses. Each has a query that may rule it out, and `confirmedUses` are those that remain.
   const { possibleUses = [] } = analysis
   if (uses.length === 0 && possibleUses.length === 0) return ofRows
   // A failed transaction runs nothing, unless the text first ends it or returns to a savepoint.
   if (transaction.hasFailed && transaction.isAnswered && !statement.rewinds && !statement.worksAfterEnd) return ofRows
+  // The session would run COMMIT PREPARED in another database than the one in which the transaction is.
   if (uses.includes('two-phase') && transaction.isApartFromSession()) return refuse(refusal('prepare-elsewhere'))
+  // The proxy has not polled this database yet.
   if (database.state === undefined) return wait('catalog')
   if (uses.includes('locks') && session.holdsLocksAtHome) return refuse(refusal('locks-are-split'))
   if (possibleUses.length > 0 && !database.ownsAll) {
@@ -125,17 +141,22 @@ function routeCertainUses(
   const refused = checked.find((use) => IS_SAFE[use](facts) === false)
   const use = refused ?? checked[0]
   if (use === undefined) {
+    // `usesHome` tells the proxy that the session has locks or notifications that end if the home moves.
     const usesHome = database.hasChecks && (uses.includes('locks') || uses.includes('notify')) && isHome(facts) === true
     return { ...ofRows, usesHome, isUnchecked: ofRows.isUnchecked === true || unmet.length > 0 }
   }
   if (refused === undefined && !statement.hasWaitedFully) return wait('ownership')
-  // The relation whose definition the statement changes may be a temporary one.
+  // The relation whose definition the statement changes may be a temporary one. The query `shadowedSql` finds that out.
   if (analysis.shadowedSql !== undefined && answers.isShadowed === undefined && !transaction.hasFailed)
     return { kind: 'ask', reason: 'shadowing' }
   if (refused === undefined) return refuse(refusal('range-without-owner', { use: USES[use] }))
   return { ...refuse(refusalOf(use, analysis, facts)), use }
 }
 
+/**
+ * Returns the error for a use. `shadowableName` is the target of a DDL statement, if that name may also mean a temporary
+ * relation.
+ */
 function refusalOf(
   use: PerDatabase,
   { shadowableName: name }: StatementAnalysis,

@@ -4,6 +4,7 @@
 // must stay too, because only that tenant's owner accepts the write. The home is the database that owns the global tables.
 //
 // Each reason to stay is called a bond. `BONDS` has the test for each, and `BONDS_AGAINST` says which apply to which destination.
+// A `Situation` has the analysis of the statement, and the facts about its session and transaction.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import type { Situation, TransactionFacts } from './facts.ts'
@@ -11,38 +12,43 @@ import type { Situation, TransactionFacts } from './facts.ts'
 /** The most times that a transaction may change its database. Each change is a hop. */
 const HOPS_MAX = 3
 
-/** Returns what ties the transaction to its region, by this statement or an earlier one. The phrase continues "this transaction". */
+/** Returns what ties the transaction to its region, by this statement or an earlier one, as a phrase such as `uses NOTIFY`. */
 export const regionalUseOf = ({ analysis, facts }: Situation): string | undefined =>
   facts.transaction.regional ?? analysis.regional
 
-/** Whether a statement locks global rows, or can only run at the home for another reason. */
+/** Whether a statement locks global rows, or can only run at the home for another reason (`homeOnly`), as to change a role. */
 export const needsHome = ({ locks, homeOnly }: StatementAnalysis): boolean =>
   locks.has('global') || homeOnly !== undefined
 
-/** Whether another database could write again all that the transaction has written. */
+/** Whether another database could write again all that the transaction has written. That is possible only for global rows. */
 const canWriteAgain = ({ hasWrittenOnlyGlobal, hasFailed }: TransactionFacts): boolean =>
   hasWrittenOnlyGlobal && !hasFailed
 
+/**
+ * Whether a statement may have written a tenant, also inside WITH or a function. `hasWritten` knows only what command tags
+ * show.
+ */
 const mayHaveWritten = ({ facts: { transaction } }: Situation): boolean =>
   transaction.mayHaveWritten && !transaction.hasWrittenOnlyGlobal
 
-/** The bonds: every reason that can keep a transaction in its database. `facts.ts` defines the fields that they test. */
+/** The bonds: every reason that can keep a transaction in its database. */
 const BONDS = {
   'has-locked': ({ facts }) => facts.transaction.hasLocked,
   'has-written': ({ facts: { transaction } }) =>
     (transaction.hasWritten || transaction.hasWrittenGlobal) && !canWriteAgain(transaction),
-  // A failed transaction is not replayed, so what follows its ROLLBACK in the same text would run here.
+  // A failed transaction is not replayed. So if the text goes on after a ROLLBACK TO (a rewind), or after the transaction's
+  // end, the rest would run here.
   'has-failed': ({ facts: { transaction, statement } }) =>
     transaction.hasFailed && (statement.worksAfterRewind || statement.worksAfterEnd),
-  // The proxy has brought the transaction here, and is still replaying it, or has done so for a write that only this owner
-  // accepts.
+  // The transaction is routed by another tenant than its session (`isDiverted`). The proxy is still replaying it here, or has
+  // done so after another database refused a write (`wasRerouted`) that only this owner accepts.
   'was-led-here': ({ facts: { transaction } }) =>
     transaction.isDiverted && (transaction.isReplaying || (transaction.wasRerouted && !canWriteAgain(transaction))),
   'too-many-hops': ({ facts }) => facts.transaction.hops >= HOPS_MAX,
   // The session has state that cannot move, such as temporary tables.
   'session-state': ({ hasObstacles }) => hasObstacles === true,
-  // The transaction may have written a tenant here. A replay at a database with a copy of all tenants would repeat that write
-  // outside the tenant's owner.
+  // The transaction may have written a tenant here. `completeCopy` is set if this database lacks tenants, and another has a
+  // copy of all. A replay there would repeat that write outside the tenant's owner.
   'may-have-written-before-forwarding': (at) => at.completeCopy !== undefined && mayHaveWritten(at),
   'may-have-written': mayHaveWritten,
   'regional-use': (at) => regionalUseOf(at) !== undefined,
@@ -50,7 +56,7 @@ const BONDS = {
   'owned-rows-only': ({ facts }) => facts.session.keepsToOwned,
   'needs-home': ({ analysis }) => needsHome(analysis),
   'writes-global-rows': ({ analysis }) => analysis.writes.has('global'),
-  // The statement reads any tenant, but its values have chosen this database for the rows that it writes or locks.
+  // The statement reads any tenant, but its values (`targetPins`) have chosen this database for the rows that it writes or locks.
   'has-targets': ({ analysis }) => analysis.targetPins !== undefined,
   // `open` means that the statement may reach any tenant, and `unproven` that it runs code that the analyzer cannot follow.
   'has-targets-or-unknown-code': ({ analysis: { reach, targetPins, unproven } }) =>
@@ -97,6 +103,7 @@ export const mayGo = (at: Situation, destination: Destination): boolean => whyPi
  *
  * @param analyses those of all statements that the replay would run
  * @param rewinds one of them is ROLLBACK TO
+ * @param homeLacksRows the home has no copy of a tenant that they may read
  * @internal
  */
 export function staysForGlobalWrite(
@@ -104,9 +111,11 @@ export function staysForGlobalWrite(
   { rewinds, homeLacksRows }: Readonly<Record<'rewinds' | 'homeLacksRows', boolean>>,
 ): boolean {
   if (analyses.some(needsHome)) return false
-  // The database does not know of a lock that was undone, or is pipelined behind the global write.
+  // A tenant's rows can be locked only at its owner. The statements are checked because the database does not know of a lock
+  // that was undone, or whose statement is pipelined behind the global write.
   if (analyses.some(({ locks }) => locks.has('tenant'))) return true
-  // It has also forgotten a write that ROLLBACK TO has undone, but a replay would repeat it.
+  // The database has also forgotten a write of a tenant that ROLLBACK TO has undone, but a replay would repeat it.
   if (rewinds && analyses.some(({ writes }) => writes.has('tenant'))) return true
+  // `reach` is `none` if a statement uses no tenant table.
   return homeLacksRows && analyses.some(({ reach }) => reach !== 'none')
 }

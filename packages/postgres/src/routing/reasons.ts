@@ -4,7 +4,9 @@
 //
 // A tenant's owner is the one database that may write it, and other regions may have a lagging copy. The home is the database
 // that writes global rows. A restricted tenant must stay out of some regions. To replay a transaction is to roll it back and run
-// it again elsewhere, and to forward it is to replay it where all tenants have a copy.
+// it again elsewhere, and to forward it is to replay it where all tenants have a copy. A local table is not replicated. A mixed
+// transaction writes a tenant and also global rows outside the home. A lock statement only takes or releases advisory locks, and
+// runs at the home, on a second connection. An agent is the process that manages a database.
 
 import { PLACEHOLDER } from '../db/refusal-text.ts'
 import type { RefusalText, Values } from '../db/refusal-text.ts'
@@ -24,7 +26,12 @@ const NEEDS_ALL = 'This statement needs all: it {cause}'
 const OLD_SNAPSHOT =
   'meridian: the snapshot of this transaction may lack rows of other regions, which this statement needs: it {cause}'
 
-/** @internal */
+/**
+ * The errors, by name. `code` is the SQLSTATE, and the client gets `message` and `hint`, with a value for each `{placeholder}`.
+ * `when` and `remedy` are only for the reference page, where `remedy` replaces a hint that is missing or has placeholders.
+ *
+ * @internal
+ */
 export const REFUSALS = {
   // The rows of the statement have another owner, or several.
   'needs-one-owner': {
@@ -262,6 +269,7 @@ export const REFUSALS = {
     hint: "Name the type, as in 'mood'::regtype. Or ask the catalog in a statement of its own, with each OID as a parameter.",
   },
 
+  // The errors that Meridian's triggers and functions raise inside a database.
   ...STORED_REFUSALS,
 
   // The proxy does not speak this part of the protocol.

@@ -5,8 +5,10 @@
 // misses a row that has not arrived yet, and `SELECT ... FOR UPDATE` keeps no writer out. The home is the database that owns
 // the global tables. A statement's `reach` is `none` if it uses no tenant table, and `open` if it may reach any tenant.
 //
-// A session can name a tenant, as by `SET LOCAL meridian.key = 42`, and then runs at its owner. The catalog is the proxy's cached
-// description of the schema. `facts.ts` defines the facts, and `outcomes.ts` the results.
+// A session can name a tenant, as by `SET LOCAL meridian.key = 42`, and then runs at its owner. The catalog is the proxy's
+// cached description of the schema. The checks are the proxy's rules against reading an old or incomplete copy, and can be
+// switched off. `Facts` describes the session, its transaction, the present database and the client's message, and has the
+// `answers` that the proxy has fetched so far.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { partsOf } from '../statements/parts.ts'
@@ -25,6 +27,7 @@ import { routeLockStatement, routeUses } from './per-database.ts'
  * @internal
  */
 export function route(analysis: StatementAnalysis, facts: Facts): Route {
+  // A statement that only takes or releases advisory locks has its own route: to the home, on a second connection.
   const ofLock = routeLockStatement(facts)
   if (ofLock !== undefined) return ofLock
   const ofRows = routeRows(analysis, facts)
@@ -37,11 +40,13 @@ export function route(analysis: StatementAnalysis, facts: Facts): Route {
  */
 function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   const { database, statement, transaction, answers } = facts
+  // PostgreSQL rejects the statement anyway, because its transaction has failed.
   if (statement.isRejected) return run('transaction-has-failed')
   if (database.ownsAll) return run('owns-all-tenants')
   if (usesOnlyNamedTenant(analysis, facts)) return run('named-tenant')
 
-  // A policy such as `tenant_id = current_setting('app.tenant')` confines the statement, once the setting's value is known.
+  // A policy such as `tenant_id = current_setting('app.tenant')` confines the statement (`bySettings`). `narrowed` is the
+  // analysis with that setting's value, and undefined until the proxy has fetched it.
   const maySettingsConfine = analysis.bySettings !== undefined && database.hasChecks && !transaction.hasFailed
   const narrowed = maySettingsConfine ? answers.underSettings() : analysis
   if (!canTrustCatalog(analysis, narrowed, facts))
@@ -49,7 +54,7 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   if (narrowed === undefined) return { kind: 'ask', reason: 'setting-values' }
 
   const outcome = routeParts(analysis, narrowed, facts)
-  // A cursor or portal evaluates that setting when its rows are fetched, so the proxy must check it again then.
+  // A cursor or portal (`isReadLater`) evaluates that setting when its rows are fetched, so the proxy must check it again then.
   const isReadLater = narrowed !== analysis && areChecksOn(facts) && statement.isReadLater
   return isReadLater && !runsForAnyTenant(analysis, facts) ? { ...outcome, reliesOnSettings: narrowed } : outcome
 }
@@ -58,6 +63,7 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
 function routeParts(analysis: StatementAnalysis, narrowed: StatementAnalysis, facts: Facts): Route {
   let outcome: Route | undefined
   for (const part of partsOf(narrowed)) {
+    // If the part is the whole statement, `routeRows` has already tested it for the named tenant.
     const ofPart = part !== analysis && usesOnlyNamedTenant(part, facts) ? run('named-tenant') : routePart(part, facts)
     if (ofPart.kind !== 'run') return ofPart
     outcome = outcome === undefined ? ofPart : { ...outcome, ...ofPart }
@@ -68,6 +74,7 @@ function routeParts(analysis: StatementAnalysis, narrowed: StatementAnalysis, fa
 /** Whether a statement uses only the tenant that its session has named, in a database that can serve that. */
 function usesOnlyNamedTenant(analysis: StatementAnalysis, facts: Facts): boolean {
   if (!facts.session.hasTenant || mayNeedHome(analysis, facts)) return false
+  // `isAway`: the proxy has led the transaction out of its tenant's database.
   if (facts.transaction.isAway && !mayReadAtHome(analysis, facts)) return false
   return facts.answers.namesOnlySessionTenant(analysis)
 }
@@ -79,11 +86,17 @@ function usesOnlyNamedTenant(analysis: StatementAnalysis, facts: Facts): boolean
  */
 function mayReadAtHome(analysis: StatementAnalysis, { transaction, database }: Facts): boolean {
   const { reach, writes, locks, ownerOnly, unproven } = analysis
+  // The proxy has replayed the transaction here, after a database refused its write (`wasRerouted`) or in advance
+  // (`wasSentHome`).
   if (!(transaction.wasRerouted || transaction.wasSentHome) || database.isHome() !== true) return false
   if (!transaction.isReplaying && !transaction.hasWrittenGlobal) return false
+  // Only the owner can write the tenant, serve reads such as of `xmin` (`ownerOnly`), or run code of unknown effect
+  // (`unproven`).
   if (writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return false
+  // The commit would be refused for a lock on the copy. With only global writes, the transaction can still return to the owner.
   if (locks.has('tenant') && !transaction.isReplaying && transaction.hasWrittenOnlyGlobal) return false
-  // The check at the commit would come too late for a read that has found none of a restricted tenant's rows.
+  // If the home may not store the tenant, a read would find no rows, and the check at the commit would come too late. In the
+  // states `complete` and `coming`, the home has or is getting a copy of all tenants.
   return reach === 'none' || database.state === 'complete' || database.state === 'coming' || database.hasNamedTenant()
 }
 
@@ -95,10 +108,12 @@ function mayReadAtHome(analysis: StatementAnalysis, { transaction, database }: F
 function canTrustCatalog(analysis: StatementAnalysis, narrowed: StatementAnalysis | undefined, facts: Facts): boolean {
   const { database, statement, transaction } = facts
   if (database.state === undefined) return false
+  // Only the reading database, in which the proxy runs sessions without a tenant, makes statements wait for a fresh catalog.
   if (database.isCatalogFresh || !database.isReading || !areChecksOn(facts)) return true
+  // The text is no single query or data change, as BEGIN or SET is not, and uses no tenant table.
   if (!statement.isAtomic && analysis.reach === 'none') return true
-  // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks, unless the
-  // session's database shows that it is a temporary table.
+  // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks rows. That is
+  // ruled out once the database has shown the name to be a temporary table, so that `narrowed` is no longer `open`.
   return database.isCurrent() && (!analysis.hasUnknownName || transaction.hasFailed || narrowed?.reach !== 'open')
 }
 

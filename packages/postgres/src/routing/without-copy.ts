@@ -5,6 +5,9 @@
 // `by-owner.ts` calls this file as its last resort. A tenant's owner is the one database that may write it. A copy is `current`,
 // `late` if it lags, or `absent` if it lacks tenants. The proxy learns that state by polling the database. A statement is overdue
 // once it has waited as long as the proxy allows. A bond is a reason why a transaction cannot leave its database.
+//
+// In a `Situation`, the `owner` of the statement's rows is `elsewhere` if it is one other database, `missing` if a key has no row
+// here, and `unknown` if no single one can be named. `completeCopy` is the state of another owner's copy of all tenants, if any.
 
 import { needsLatest } from './demands.ts'
 import { asksOwnership } from './facts.ts'
@@ -18,6 +21,7 @@ import type { Refusal } from './reasons.ts'
 /** Returns why a statement needs more than its database owns, as a phrase that continues "it". */
 export function causeOf({ analysis, owner }: Situation): string {
   if (owner === 'missing') return 'names a row that this database lacks'
+  // `why` is the analyzer's reason why the statement may reach any tenant. The reach `none` means that it uses no tenant table.
   if (owner === 'unknown' || analysis.reach === 'none') return analysis.why ?? 'does not name tenants of one owner'
   return 'names a tenant of another region, in a transaction that cannot go there'
 }
@@ -46,15 +50,22 @@ export function routeWithoutCopy(at: Situation, copy: 'current' | 'late' | 'abse
     if (database.hasPolled) return refuse(obstacle)
   }
   if (!statement.isOverdue()) return wait('copy')
+  // Older rows are no remedy for a statement that must see the latest commits, such as an UPDATE that searches for its rows.
   const remedy = needsLatest(at) ? `${remedyOf(at)}.` : `${remedyOf(at)}. ${ALLOW_OLDER_ROWS}`
   return refuse(refusal('copy-is-late', { cause: causeOf(at), remedy }))
 }
 
+/**
+ * Returns the error for a REPEATABLE READ transaction whose snapshot is older than the copy. `snapshot-before-copy` asks the
+ * client to retry, and `old-snapshot` does not.
+ */
 function refusalOfSnapshot(at: Situation): Refusal {
   const { session, transaction, database } = at.facts
   const [cause, remedy] = [causeOf(at), `${remedyOf(at)}, or use READ COMMITTED.`]
+  // `isAway`: the proxy has led the transaction out of its session's or tenant's database.
   if (transaction.isAway) return refusal('old-snapshot', { cause, remedy })
-  // Writers wait only for the copy in the proxy's own region, so only there can a retry succeed.
+  // A session that has named a tenant may run outside the proxy's own (reading) database. Writers wait only for the copy in
+  // that database, so only there can a retry succeed.
   return session.hasTenant && !database.isReading
     ? refusal('old-snapshot', { cause, remedy: `${remedy} ${ALLOW_OLDER_ROWS}` })
     : refusal('snapshot-before-copy', { cause })
@@ -63,7 +74,9 @@ function refusalOfSnapshot(at: Situation): Refusal {
 /** Returns why a statement cannot be forwarded to another owner's complete copy, or undefined if it can. */
 function whyNotForwarded(at: Situation): Refusal | undefined {
   const bond = whyPinned(at, 'complete-copy')
+  // `asksOwnership`: the statement calls `meridian.owns`, which would give another result in another database.
   if (bond === undefined && at.completeCopy !== undefined && !asksOwnership(at)) return undefined
+  // The transaction cannot leave for any destination, as after it has written or locked rows.
   const mustStay = !mayGo(at, 'anywhere')
   const database =
     mustStay && at.facts.transaction.isAway

@@ -12,7 +12,10 @@ import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from './record.ts'
 
 const POLL_EVERY_MS = 100
 
-/** Waits until no migration login changes this database, and its last transaction has ended here. */
+/**
+ * Waits until no migration login changes this database, and its last transaction has ended here. A login holds the advisory
+ * lock `changes` from its first change on. Its record in `meridian.migration` is undecided until it is committed or undone.
+ */
 export async function awaitLogin({ db, clock, signal, note }: SchemaContext): Promise<void> {
   for (; ; await clock.sleep(POLL_EVERY_MS, signal)) {
     if ((await value(db, holdersSql(LOGIN_LOCKS.changes))) !== undefined) note('is being changed by `schema run`')
@@ -39,8 +42,8 @@ export async function needsNoCheck(
 
 /**
  * Checks that this database has committed every transaction of a version that `schema run` has made. Such a version has no
- * steps to apply, only the value that the counter `freezes`, which each transaction raises, must have reached. Waits while
- * the agent can still replay a missed transaction from its prepared record.
+ * steps to apply. Each transaction raises the database's counter `freezes`, and the plan has the value that it must have reached.
+ * Waits while the agent can still replay a missed transaction: a record in the state `prepared` has its statements.
  *
  * @throws MeridianError VERSION_MISMATCH if the database lacks a transaction for good, as after a restore
  */
@@ -48,6 +51,7 @@ export async function assertHasRun(context: SchemaContext, { plan }: Version): P
   const { db, clock, signal, note } = context
   if (plan.freezes === undefined) return
   while (((await value<number>(db, 'select freezes from meridian.schema')) ?? 0) < plan.freezes) {
+    // The counter is tested again, because the replay may have committed since the last query.
     const isDue = await value(
       db,
       `select true from meridian.schema where freezes >= $1 or exists (select from meridian.migration where state = 'prepared')`,

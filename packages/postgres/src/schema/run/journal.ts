@@ -22,9 +22,9 @@ export interface TransactionJournal {
   readonly steps: readonly (readonly [string, string | null])[]
   /** False if the transaction has only read. */
   readonly hasWritten: boolean
-  /** How each new table is distributed over the regions. */
+  /** How each new table is distributed over the regions: as a tenant, global, shared or local table. */
   readonly decisions: readonly Decision[]
-  /** This database's index among all, which is its offset for interleaved sequences. */
+  /** This database's index among all. Each database generates only the ids with its own remainder, which this index chooses. */
   readonly offset: number
   /** Each sequence's furthest next value in any database, by quoted name. Journals of 0.6.0 lack this field. */
   readonly sequenceFloors?: Readonly<Record<string, string>>
@@ -39,6 +39,7 @@ export interface TransactionJournal {
  * have to be undone, but never replayed.
  */
 export interface IndexJournal {
+  /** The OID of the indexed table. */
   readonly table: number
   /** The OIDs of the indexes that the table had before the build. */
   readonly indexes: readonly number[]
@@ -57,16 +58,22 @@ export async function connectWork(
   return new Wire(await connectUntil(address, options, signal))
 }
 
+/** SQL that gives a session these settings. */
 export const settingsSql = (settings: TransactionJournal['settings']): string =>
   settings
     .map(([name, text]) => `select from pg_catalog.set_config(${quoteText(name)}, ${quoteText(text)}, false)`)
     .join(';')
 
 /**
- * The last SQL before COMMIT. It raises `freezes`, the database's count of schema changes made while writes were paused, and sets
- * the migration's record in `meridian.migration` to committed. It also sends a mark (a replicated heartbeat row), at which each
- * subscriber stops until it has committed the migration too. The row with `term = ''` is this database's own mark, and its
- * `barrier` identifies the point at which its writes stopped.
+ * The last SQL before COMMIT. It does four things:
+ *
+ * 1. If the transaction has written, it notes that the database has a change that no schema version records yet.
+ * 2. It raises `freezes`, the database's count of schema changes made while writes were paused.
+ * 3. It sends a mark (a replicated heartbeat row), at which each subscriber stops until it has committed the migration too.
+ * 4. It sets the migration's record in `meridian.migration` to committed, and ends the pause.
+ *
+ * The row with `term = ''` is this database's own mark, and its `barrier` identifies the pause. The new mark keeps that id as
+ * `frozen_at`, by which a subscriber can tell whether it had all rows from before the change.
  */
 export const finishSql = (id: string, hasWritten: boolean): string => `${hasWritten ? NOTE_CHANGE : ''};
   update meridian.schema set freezes = freezes + 1;

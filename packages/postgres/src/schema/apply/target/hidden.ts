@@ -16,8 +16,9 @@ import type { ColumnShape, TableShape } from './shape.ts'
 const guardName = (number: number): string => `meridian_hidden_${number}`
 
 /**
- * SQL that makes Meridian's publications list the table's columns that are not hidden. It keeps their row filters, and
- * updates the fingerprints by which Meridian detects that someone else has changed a publication.
+ * SQL that makes Meridian's publications list the table's columns that are not hidden, and keeps their row filters.
+ * `meridian.stamp_of` computes a publication's fingerprint, and `meridian.stamp.own` is the one after Meridian's last change. A
+ * difference shows that someone else has changed the publication, so `own` is updated only if it matched before.
  */
 export const republishSql = (oid: number): string => `
 do $$
@@ -53,8 +54,9 @@ export function hideColumnsSql(table: TableShape, columns: readonly ColumnShape[
 }
 
 /**
- * SQL that hides a new table. A shared table (`column` is null) is not replicated, and gets no guard: a migration may fill
- * it.
+ * SQL that hides a new table, and refuses inserts into it. `column` is its tenant column: empty for a global table, and null
+ * for a shared one. A shared table is not replicated, but filled alike in every region. It gets no guard, so a migration may
+ * fill it.
  */
 export function hideTableSql(table: NewTable): string[] {
   const name = quoteTable(table)
@@ -90,7 +92,8 @@ export const dropGuardsSql = (table: Hidden): string[] =>
   table.numbers.map((number) => `drop trigger if exists ${guardName(number)} on ${quoteTable(table)}`)
 
 /**
- * SQL that removes the entries of dropped columns and tables. A whole table is tested by `ctid`, whose attribute number is -1.
+ * SQL that removes the entries of dropped columns and tables, also from `meridian.listed_table`, the list of the tables that
+ * Meridian manages. A whole table exists if its system column `ctid` does, whose attribute number is -1.
  */
 export const FORGET_DROPPED = `
 delete from meridian.hidden where not exists (

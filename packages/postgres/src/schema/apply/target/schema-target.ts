@@ -33,8 +33,9 @@ import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVer
 // has an abandoned version undoes it. Streams are logical replication between the databases.
 //
 // The agent calls `check` for an order of the first stage, `reach` for the others, and `observe` to report the database's
-// state. An order's `version` is the wanted one, and `active` is the last that has passed the gate. Peers are the other
-// databases.
+// state. An order's `stage` is `check`, `expand`, `active`, `contract`, or `revert` if the rollout is abandoned. Its `version`
+// is the wanted one, and `active` is the last that has passed the gate. A version is identified by its `digest`, and `versions`
+// fetches versions from the cluster. Peers are the other databases.
 
 /** The advisory lock of the one connection that changes the schema. */
 const WORK_LOCK = BASE_LOCKS + 5
@@ -45,6 +46,7 @@ const LOOPBACK = /^(\/|127\.|::1$|localhost$)/
 export interface SchemaTargetOptions {
   readonly config: PoolMember
   readonly limits: AgentLimits
+  /** The agent's access to its database: the polled `state`, new connections, and the pool `forSteps`. */
   readonly session: Session
   /** Makes the agent read the database's state again, after a change. */
   readonly changed: () => Promise<void>
@@ -71,13 +73,17 @@ export class SchemaTarget implements SubjectHandler {
     return this.#work(order, signal, async (context) => {
       if (order.version.number > order.active.number + 1)
         throw new MeridianError('INVALID_ARGUMENT', 'each version of a schema must pass its own gate')
+      // First catch up with the versions that have passed the gate, because the check must see the schema that they leave.
       await this.#reach(context, { ...order, stage: 'check' })
-      // Wait for any `meridian schema run`, which changes the databases directly through its migration login.
+      // Wait for any `meridian schema run`, which runs a migration tool's transactions directly in the databases.
       await awaitLogin(context)
       const version = await planned(order, await order.versions.version(order.version.digest, signal), signal)
       if (version.number <= order.active.number) return
+      // A version with steps is refused while replication cannot apply some row. `badRow` describes that row.
       const badRow = version.plan.steps.length > 0 ? this.#options.stalls?.badRows[0] : undefined
       if (badRow !== undefined) throw new MeridianError('INVALID_ARGUMENT', badRow)
+      // `preflight` throws if the version cannot be applied, and returns the checks that it had to skip. A version that only
+      // records what `schema run` has done may need no check, as the order's `hints` show.
       this.#unchecked = (await needsNoCheck(context, version, order.hints)) ? [] : await preflight(context, version)
     })
   }
@@ -98,10 +104,12 @@ export class SchemaTarget implements SubjectHandler {
       this.#undoReason = `${broken}. So this database took the version back. Correct the rows that break a new constraint, and retry`
     }
     return session.forSteps.use(async (db) => {
+      // The database has the last version that it has expanded.
       const [has = NO_VERSION] = await rows<typeof NO_VERSION>(
         db,
         'select version as number, digest, label from meridian.schema join meridian.schema_version on version = expanded',
       )
+      // Drift is a change of the tables by hand since the last completed version. It cannot be told while a version is pending.
       const tables = (await readJournal(db)).pending.length === 0 ? await tableDigests(db) : undefined
       const drift = tables && (await driftOf(db, config.database, tables))
       const details = {
@@ -136,6 +144,7 @@ export class SchemaTarget implements SubjectHandler {
     if ((versionsToApply[0]?.parent ?? order.version.digest) !== digest) throw passedGate(completed, order)
     await undoVersions(
       context,
+      // A version whose undo has begun (`reverting`) must be undone completely, even if it is wanted again.
       (entry) => entry.reverting || !versionsToApply.some((each) => each.digest === entry.digest),
       order,
     )
@@ -149,6 +158,7 @@ export class SchemaTarget implements SubjectHandler {
       if (isPending) {
         if (version.plan.steps.length === 0) break
         this.#awaitsGate = true
+        // Wait until the peers have replicated the rows written so far, so that a failing stream shows before the gate.
         return awaitRows(context)
       }
       await activate(context, version)
@@ -156,6 +166,7 @@ export class SchemaTarget implements SubjectHandler {
       await contract(context, version)
       hasNewTables ||= version.plan.steps.some(({ creates, drops }) => creates.length + drops.length > 0)
     }
+    // Tables were created or dropped, so wait until the incoming streams carry the present ones.
     if (hasNewTables) await awaitStreams(context)
     // Keep the list of skipped checks after a mere check, so that the user can still read it.
     if ((stage === 'contract' && versionsToApply.length > 0) || stage === 'revert') this.#unchecked = []
@@ -166,6 +177,7 @@ export class SchemaTarget implements SubjectHandler {
     // The last order remains in force after its rollout has ended. A stream that stops then is not the version's fault.
     if (stage !== 'contract' || !order.running || active.number === 0) return
     const last = await planned(order, await versions.version(active.digest, signal), signal)
+    // This throws if a stream has stalled, or if two databases would generate the same ids.
     await assertSound(context, last)
     if (last.plan.steps.length > 0) await this.#awaitTenants(context)
   }
@@ -176,6 +188,7 @@ export class SchemaTarget implements SubjectHandler {
    */
   async #awaitTenants({ clock, limits, signal, changed, note }: SchemaContext): Promise<void> {
     await changed()
+    // `idleMs` is how long a stream may stand still before the agent gives it up.
     for (const endMs = clock.nowMs() + 3 * limits.idleMs; ; await clock.sleep(POLL_EVERY_MS, signal)) {
       const badRow = this.#options.stalls?.badRows[0]
       if (badRow === undefined) return
@@ -205,6 +218,7 @@ export class SchemaTarget implements SubjectHandler {
         if (text !== this.note) order?.progress(text)
         this.note = text
       })
+      // From another connection, watch in the background which backend blocks this one, for the progress notes.
       progress.watch(await value(db, 'select pg_backend_pid()'), session.forSteps, clock, signal).catch(() => {})
       const end = `select pg_terminate_backend(pid), pg_sleep(0.01) from pg_locks where locktype = 'advisory' and classid = $1
         and database = (select oid from pg_database where datname = current_database())`
@@ -219,7 +233,9 @@ export class SchemaTarget implements SubjectHandler {
         db,
         self: nodeId,
         peers: [...peers.keys()],
+        // Only on the database's own machine can the agent check the free disk space.
         isLocal: database.hosts.every(({ host }) => LOOPBACK.test(host)),
+        // Settings of the database can override how long writes may be paused, and how long a step tries to get its locks.
         limits: {
           ...limits,
           pauseMs: await setting('pause_ms', limits.pauseMs),
@@ -264,6 +280,7 @@ const passedGate = (number: number, order?: Order): MeridianError =>
       'If the cluster was restored from an old backup, apply the same migrations again',
   )
 
+/** Undoes the chosen pending versions, the newest first. @throws MeridianError VERSION_MISMATCH if one is already active here */
 async function undoVersions(
   context: SchemaContext,
   shouldUndo: (entry: { readonly digest: string; readonly reverting: boolean }) => boolean,

@@ -33,8 +33,9 @@ const BY_KEY = 'Read the rows first, and change them one by one by their keys'
 
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', `with --rows, ${message}`)
 
-/** The ranges of tenants that a database owns. */
+/** The ranges of tenants that a database owns. Its `copies` are its ranges, and `leading` is the state of an owned one. */
 const ownedBy = ({ state }: Member): KeyRange[] => union(state.copies.filter((copy) => copy.state === 'leading'))
+/** The ranges of tenants that a database neither owns nor replicates. */
 const lackedBy = ({ state }: Member): KeyRange[] => minus([EVERY_KEY], heldBy(state))
 
 /** How a statement affects one database, according to a trial run in the lead. */
@@ -46,8 +47,8 @@ interface Reach {
 }
 
 /**
- * With `--rows`, a statement that changes rows of tenant or global tables runs at their owners, as a write of the
- * application does: behind the fence, without a pause, and in a transaction of its own. Streams carry the result.
+ * With `--rows`, a statement that changes rows of tenant or global tables runs at their owners, as a write of the application
+ * does: checked by the fence, without a pause, and in a transaction of its own. Streams carry the result.
  */
 export class Backfill {
   /** How many statements have committed changes to rows. The tool's rollback does not undo them. */
@@ -55,6 +56,7 @@ export class Backfill {
   /** The tool has read rows that not every database may have, so its later statements may contain their values. */
   hasSeenRestricted = false
   readonly #databases: Databases
+  /** The backfill's own connection to each database. `ask` returns a query's JSON value, and `send` the raw protocol response. */
   readonly #wires = new Map<Member, Wire>()
   /** For each database, the number of the mark that follows the backfill's last write there. */
   readonly #marks = new Map<NodeId, number>()
@@ -69,13 +71,21 @@ export class Backfill {
       )
   }
 
-  /** Waits until the backfill's writes have been replicated to the lead, so that the tool reads its own writes. */
+  /**
+   * Waits until the backfill's writes have been replicated to the lead, so that the tool reads its own writes. `isWhole` means
+   * that every database holds every tenant, so that none is restricted.
+   */
   beforeRead(readsTenants: boolean): Promise<void> {
     this.hasSeenRestricted ||= readsTenants && !this.#databases.isWhole
     return this.#inTurn(() => this.#catchUp(this.#databases.members[0]))
   }
 
-  /** Finds the owners of the rows that a statement writes, commits it at each in turn, and returns the response for the tool. */
+  /**
+   * Finds the owners of the rows that a statement writes, commits it at each in turn, and returns the response for the tool.
+   *
+   * @param encode builds the protocol messages that run a text
+   * @param settings those of the tool's session, which each transaction gets
+   */
   write(
     statement: Classified,
     encode: (sql: string) => Buffer,
@@ -85,17 +95,20 @@ export class Backfill {
     const begin = `begin isolation level read committed; reset all; reset role; ${settingsSql(settings)}; set local synchronous_commit to default`
     return this.#inTurn(async () => {
       const { answer, reaches } = await this.#findOwners(begin, bytes)
+      // The trial run has failed, and the tool gets its error.
       if (reaches === undefined) return answer
       const owners = this.#databases.members.filter((_, at) => reaches[at]?.owns)
+      // The command tag counts changed rows, but the fence has noted none.
       if (owners.length === 0 && countOf(answer) > 0)
         throw refusal('the fence must see each changed row. Do not switch triggers off')
       if (owners.length === 0) return answer
       this.#assertSameEffectAt(statement, owners)
+      // An owner that lacks some of the written tenants must not get their values, which the statement's text may contain.
       const narrowedStatements = new Map<Member, Buffer>()
       for (const owner of owners)
         if (this.hasSeenRestricted && reaches[this.#databases.members.indexOf(owner)]?.lacks)
           narrowedStatements.set(owner, encode(await this.#narrowDeleteFor(owner, statement, begin)))
-      // `isSeen`: the statement returns rows to the tool. `isWhole`: every database holds every tenant.
+      // `isSeen`: the statement returns rows to the tool.
       this.hasSeenRestricted ||= statement.isSeen && !this.#databases.isWhole
       // With `owned`, each database skips the rows of the other owners. With `all`, the fence would refuse them.
       const rows = `set local meridian.rows = ${quoteText(owners.length > 1 ? 'owned' : 'all')}`
@@ -119,11 +132,13 @@ export class Backfill {
     const each = members.map(
       (member) => `json_build_object('owns', ${reaching(ownedBy(member))}, 'lacks', ${reaching(lackedBy(member))})`,
     )
+    // This query turns the fence's notes into one `Reach` for each member.
     const question = `select json_build_array(${each.join()}) from (select tenant::${keyType} from ${ALL_NOTES}) notes`
     await this.#catchUp(members[0])
     const wire = await this.#wireOf(members[0])
     const [, answer, reaches] = await Promise.all([
-      // These four messages are pipelined. `aside` runs Meridian's SQL without the tool's role and search path.
+      // These four messages are pipelined. The first makes the fence admit every row, and note its tenant. `aside` runs
+      // Meridian's SQL without the tool's role and search path.
       wire.run(`${begin}; ${PASS_FENCE}; ${aside(noteSql('tenants'))}`),
       wire.send(bytes),
       wire.ask<Reach[]>(aside(question)).catch((error: Error) => error),
@@ -137,9 +152,11 @@ export class Backfill {
   /** Throws unless running the statement at each of these owners has the same effect as in a single database. */
   #assertSameEffectAt({ node, functions, tables, isSeen }: Classified, owners: Member[]): void {
     const names = owners.map((owner) => owner.node).join(' and ')
-    // The target table is a plain field in the parse tree, so any RangeVar node is a further table reference.
+    // The target table is a plain field in the parse tree, so any RangeVar node is a further table reference. `functions` are
+    // the called functions that may change something.
     const readsMore = all(node, 'RangeVar').length > 0 || functions.length > 0
     const partial = owners.find((owner) => lackedBy(owner).length > 0)
+    // Each owner commits on its own. A later one could read an earlier one's changes, and only row counts can be added up.
     if (owners.length > 1 && (readsMore || isSeen || 'InsertStmt' in node))
       throw refusal(
         `a statement that changes rows of ${names} must be a plain UPDATE or DELETE, without subqueries, joins, your functions and RETURNING. ${BY_KEY}`,
@@ -165,6 +182,7 @@ export class Backfill {
       throw refusal(
         `${owner.node} would get a statement that may hold values of a tenant that it must not have. ${BY_KEY}`,
       )
+    // The lead finds the listed values whose rows belong to tenants that the owner holds, and only these stay in the list.
     const isHeld = `${rangesCondition(keyType, column, lackedBy(owner))} is not true`
     return listed.limitedTo(await ask<string[]>(listed.valuesSql(isHeld)))
   }
@@ -173,6 +191,7 @@ export class Backfill {
   async #runAt(owner: Member, begin: string, bytes: Buffer): Promise<Buffer[]> {
     if (owner !== this.#databases.members[0]) await this.#catchUp(owner)
     const wire = await this.#wireOf(owner)
+    // `next_mark` returns the mark's number `n`. The mark need not wait for a synchronous standby.
     const [, answer, commit, mark] = await Promise.all([
       wire.run(begin),
       wire.send(bytes),
@@ -190,7 +209,7 @@ export class Backfill {
   /**
    * Waits until a database's incoming streams are current, and have delivered the backfill's writes.
    *
-   * @throws MeridianError UNAVAILABLE after `lockWaitMs`
+   * @throws MeridianError UNAVAILABLE after `lockWaitMs`, the limit for every wait on a database that is not ready
    */
   async #catchUp({ node, control, state }: Member): Promise<void> {
     const { lockWaitMs, clock } = this.#databases
@@ -202,6 +221,7 @@ export class Backfill {
         select from meridian.stream join meridian.mark on term = split_part(name, '_', 2)
         where document ->> 'kind' = 'steady' and document ->> 'source' = key and n >= value::int8 and wall_ms > meridian.now_ms() - ${AGE_MS_MAX})
       union all select 'a tenant that it has set aside' from meridian.copy where document -> 'refusal' is not null`
+    // `waitSql` polls inside the database for a limited time. The last query names a source that is still behind.
     const sql = `${waitSql(`not exists (${behind})`, AGE_MS_MAX)}; select to_json(key) from (${behind}) behind`
     for (const endMs = clock.nowMs() + lockWaitMs; ;) {
       const source = await control.ask<string | null>(sql)

@@ -51,7 +51,7 @@ export interface Member {
   readonly address: DatabaseAddress
   /** The connection that holds the login's advisory locks, and records each transaction's state for crash recovery. */
   readonly control: Wire
-  /** The database's index among all, sorted by name. This is its offset for interleaved sequences. */
+  /** The database's index among all, sorted by name. It chooses the remainder of the ids that only this database generates. */
   readonly offset: number
   /** The database's replication state at the last poll. */
   state: DatabaseState
@@ -107,10 +107,11 @@ export class Databases implements Disposable {
   readonly pauseMs: number
   /** How long the login waits for a database that is not ready. */
   readonly lockWaitMs: number
-  /** The settings with which a tool's session begins. */
+  /** The settings with which a tool's session begins. `meridian.ddl` lets it pass the event triggers that refuse manual DDL. */
   readonly defaults: Readonly<Record<string, string>> & { readonly role: string }
   readonly clock: Clock
   readonly note: (text: string) => void
+  /** Aborted when the login ends, which closes its connections and ends its waits. */
   readonly #over: AbortController
 
   private constructor(
@@ -152,8 +153,8 @@ export class Databases implements Disposable {
       const missing = joined.flatMap(({ state }) => state.filters).find(({ reader }) => !nodes.includes(reader))
       if (missing !== undefined)
         throw new MeridianError('INVALID_ARGUMENT', `the database of ${missing.reader} is missing. Name all databases`)
-      // Prefer a lead with all tenants, and then one with the first range, which includes the global rows (those without a
-      // tenant).
+      // The lead should have all tenants, or else at least the first range, which includes the global rows (those without a
+      // tenant). This counts how many of the two a database lacks.
       const incompleteness = ({ state }: { state: DatabaseState }): number =>
         Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
       const fewest = Math.min(...joined.map(incompleteness))
@@ -212,6 +213,7 @@ export class Databases implements Disposable {
         const [state, { hasAgent }, record] = await Promise.all([observeOwn(db), readSchemaStatus(db), readRecord(db)])
         member.state = state
         if (!hasAgent) return `the agent ${member.node} does not run`
+        // The record of the last migration transaction is undecided until it is committed or undone.
         const why = isUndecided(record)
           ? 'has not ended an earlier migration'
           : whyNotReady(state, this.members[0].state)
@@ -235,6 +237,7 @@ export class Databases implements Disposable {
    * No row is then on its way. Meanwhile, it tells `waitsFor` what is still missing.
    */
   async awaitBarriers(signal: AbortSignal, waitsFor: (why: string) => void): Promise<void> {
+    // The database itself polls until it has all barriers, or until the pause has exceeded its limit (`until_ms`).
     const wait = waitSql(
       `not exists (select from ${BARRIERS} where barrier is null) or (select until_ms < meridian.now_ms() from meridian.migration)`,
       // Keep each wait short, because a rollback would queue behind it on the control connection.
@@ -251,6 +254,7 @@ export class Databases implements Disposable {
     }
     for (; ; await this.clock.sleep(5, signal)) {
       const seen = await this.each(poll, signal)
+      // Each database's own barrier, which is null until it has stopped its writes.
       const own = new Map<string, unknown>(this.members.map(({ node }, at) => [node, seen[at]?.['']]))
       const [why] = this.members.flatMap(({ node, state }, at) =>
         own.get(node)
@@ -287,6 +291,7 @@ async function join(address: DatabaseAddress, keyspace: string, signal: AbortSig
   if (served !== keyspace)
     throw new MeridianError('INVALID_ARGUMENT', `${name} serves the keyspace ${served}, not ${keyspace}`)
   const state = await observed
+  // An agent writes its node's name into the database when it first runs.
   if (state.node === null) throw new MeridianError('UNAVAILABLE', `no agent has run for ${name} yet. Start it`)
   // The server may need a moment to end the sessions of the last login.
   await db
@@ -340,17 +345,22 @@ function whyNotReady(state: DatabaseState, lead: DatabaseState): string | undefi
   if (!state.installed || state.standing !== 'resumed') return 'does not serve yet'
   // `level` is twice the schema version, minus one while that version has steps left.
   if (state.schema.level % 2 === 1) return 'has an unfinished version of the schema'
+  // `freezes` counts the schema changes that were made while writes were paused, and `tables` is a digest of the table names.
   if (state.schema.freezes !== lead.schema.freezes) return `has missed a change of the schema, or ${lead.node} has`
   if (state.tables !== lead.tables) return `lists other tables than ${lead.node}`
+  // A barrier in its own mark means that the database is still paused. `fenceRows` say whether each of its ranges admits
+  // writes.
   if (ownMark(state)?.barrier || !state.fenceRows.every(({ isOpen }) => isOpen))
     return 'has a range that takes no writes'
   // A tenant is set aside when replication skips it, after a row that could not be applied.
   if (state.copies.some(({ refusal }) => refusal !== undefined)) return 'has set a tenant aside'
   for (const { name, source, kind, tables } of state.streams) {
     const [subscription, mark] = [subscriptionOf(state, name), markOf(state, name)]
-    // `tables` is a digest of table names. `unready` counts tables in their initial copy, and `missing` unsubscribed ones.
+    // A stream that is not `steady` only brings some ranges for a while. `unready` counts the tables in their initial copy, and
+    // `missing` those that the subscription does not know yet.
     if (kind !== 'steady' || tables !== state.tables || subscription?.unready !== 0 || subscription.missing > 0)
       return `still copies from ${source}`
+    // The stream's last mark must be recent, and not from an earlier pause.
     if (mark === undefined || mark.barrier !== null || state.nowMs - mark.wallMs > LAG_MS_MAX)
       return `is behind ${source}`
   }

@@ -20,8 +20,9 @@ export interface UsedSequence {
 }
 
 /**
- * SQL for the sequences that this transaction has locked as `nextval` does, and that have moved since its start. Reading a
- * sequence takes a weaker lock, and one that was only restarted has no last value.
+ * SQL for the application's sequences that this transaction has locked as `nextval` does, and that have moved since its start.
+ * Reading a sequence takes a weaker lock, and one that was only restarted has no last value. `meridian.next_of` is what
+ * `nextval` would return, and `$1` has that value from the transaction's start, by OID, as the first element of an array.
  */
 const MOVED = `
 with locked as materialized (select seqrelid from ${OWN_SEQUENCES}
@@ -36,13 +37,14 @@ from locked where pg_sequence_last_value(seqrelid) is not null
 /** Finds the sequences that the transaction has used. Call it before they are restarted at each database's own next value. */
 export async function readUsedSequences(db: Database, { sequences }: Before): Promise<UsedSequence[]> {
   const [, moved] = await Promise.all([
+    // Replace the migration tool's settings with Meridian's for the rest of the transaction.
     db.query(OWN_SETTINGS),
     rows<UsedSequence & { oid: string }>(db, MOVED, [JSON.stringify(sequences)]),
   ])
   const used: UsedSequence[] = []
   for (const { oid, tables } of moved) {
-    // Another session's insert can move a sequence even while writes are refused. `currval` succeeds only if this session
-    // did.
+    // Another session's insert can move a sequence even while writes are refused. `currval` succeeds only if this session has
+    // used the sequence, and the savepoint keeps its error from aborting the transaction.
     const isOurs = await db.query(`savepoint meridian_drawn; select currval(${oid})`).then(Boolean, () => false)
     await db.query('rollback to meridian_drawn; release meridian_drawn')
     if (isOurs) used.push({ tables })
@@ -52,6 +54,8 @@ export async function readUsedSequences(db: Database, { sequences }: Before): Pr
 
 /** @throws MeridianError INVALID_ARGUMENT if a written table with a tenant column may have got ids from these sequences */
 export function assertOwnIds(used: readonly UsedSequence[], written: readonly Written[]): void {
+  // `column` is the tenant column, and `hasRows` means that the transaction may have written rows. A sequence that belongs to
+  // no table may have been used for any.
   const table = written.find(
     ({ oid, column, hasRows }) =>
       column && hasRows && used.some(({ tables }) => tables.length === 0 || tables.includes(oid)),

@@ -20,9 +20,10 @@ import type { Decision } from '../settle.ts'
 // - `shared`: not replicated, but filled alike in every region.
 // - `local`: not replicated, with each region's own rows.
 
-/** The kinds that the user has chosen for tables that do not exist yet, by options such as `--local TABLE`. */
+/** The kinds that the user has chosen for new tables, by options such as `--local TABLE`. `tables` lists the tenant tables. */
 export type ChosenKinds = Partial<Pick<Tables, 'tables' | 'global' | 'local' | 'shared'>>
 
+/** A table's `kind`, its tenant `column` and `via` if it has them, and `why` it was chosen, in words for the user. */
 type Kind = Omit<Decision, 'schema' | 'name'>
 
 interface Candidate extends Relation {
@@ -35,7 +36,8 @@ interface Candidate extends Relation {
 /**
  * Finds the new tables, and the global tables that have gained a column or refer to a table that the transaction has altered.
  * `$1` describes the tables before the transaction, by OID, as `[relfilenode, number of columns, is a partition, ...]`. So `old`
- * is the former number of columns, or NULL for a new table. An empty `tenant_column` marks a global table.
+ * is the former number of columns, or NULL for a new table or a former partition. `meridian.listed_table` has the tables that
+ * Meridian manages, and an empty `tenant_column` marks a global one.
  */
 const CANDIDATES = `
 select nspname as schema, relname as name, old is null as "isNew",
@@ -77,6 +79,7 @@ export async function decideKinds(
     const relation = named(relations, table)
     return relation === undefined ? [] : [{ ...relation, ...table }]
   })
+  // The existing tenant tables, each with its tenant column.
   const { tables } = await readInstallation(db)
   // The names of tenant columns, most common first. `id` is left out: it is the tenant column of the table of tenants, but
   // most other tables have an unrelated `id`.
@@ -91,10 +94,12 @@ export async function decideKinds(
   addChildren(candidates, kinds, tables, columns[0] ?? 'tenant_id')
   return candidates.flatMap((table) => {
     const kind = kinds.get(table) ?? { kind: 'global', why: 'it has no tenant' }
+    // An existing global table needs a decision only if it becomes a tenant table.
     return table.isNew || kind.kind === 'tenant' ? [{ schema: table.schema, name: table.name, ...kind }] : []
   })
 }
 
+/** Whether all these columns are NOT NULL. */
 const isRequired = ({ columns }: Relation, names: readonly string[]): boolean =>
   columns.every(({ name, notNull }) => notNull || !names.includes(name))
 
@@ -103,6 +108,7 @@ function ownKind(table: Candidate, chosenKinds: ChosenKinds, columns: readonly s
   const why = 'you said so'
   for (const kind of ['global', 'local', 'shared'] as const) if (named(chosenKinds[kind], table)) return { kind, why }
   const { column: chosenColumn = '', via } = named(chosenKinds.tables, table) ?? {}
+  // The user's choice of a tenant table takes effect once the table has the chosen foreign key, or gains the chosen column.
   if (via !== undefined && table.foreignKeys.some((key) => key.columns.includes(via)))
     return { kind: 'tenant', column: chosenColumn, via, why }
   if (table.added.includes(chosenColumn)) return { kind: 'tenant', column: chosenColumn, why }
@@ -111,6 +117,8 @@ function ownKind(table: Candidate, chosenKinds: ChosenKinds, columns: readonly s
   if (isOfQueueLibrary(table)) return { kind: 'local', why: 'it belongs to a library for queues or caches' }
   if (table.unlogged) return { kind: 'local', why: 'it is unlogged' }
   const column = columns.find((each) => table.added.includes(each))
+  // Without a NOT NULL tenant column, a table of user accounts stays global. So does one whose rows outlive their tenant:
+  // `nulled` has the columns that a foreign key's SET NULL empties.
   if (column === undefined || !isRequired(table, [column])) {
     if (isUsers(table)) return { kind: 'global', why: 'users need no tenant' }
     if (table.foreignKeys.some(({ nulled }) => nulled.includes(column ?? '')))
@@ -131,7 +139,8 @@ function addChildren(
   listed: readonly ShardedTable[],
   column: string,
 ): void {
-  // A link is a foreign key to a tenant table, and `tenant` is that table's tenant column. A key with SET NULL is no link.
+  // A link is a foreign key to a tenant table, and `tenant` is that table's tenant column. A key with SET NULL is no link. A
+  // key to one of the existing tenant tables (`listed`) counts only if the transaction has added one of its columns.
   const linksOf = (table: Candidate): { table: Candidate; key: ForeignKey; tenant: string }[] =>
     table.foreignKeys.flatMap((key) => {
       const parent = named(candidates, key.target)

@@ -28,16 +28,16 @@ import type { CommitStep, Decide, Ended } from './transaction.ts'
 export interface MigrationLoginOptions extends DatabasesOptions {
   /** The user's choices of how to distribute new tables. */
   readonly chosenKinds: ChosenKinds
-  /** Rows of tenant and global tables change at their owners, without a pause: see {@link Backfill}. */
+  /** The option `--rows`: row changes commit in the regions that own the rows, without a pause. That is called a backfill. */
   readonly rows?: boolean | undefined
   /**
    * Called before the first change. If it fails, that change fails too.
    *
-   * @param hold takes an advisory lock in each database. Until {@link MigrationLogin.release}, the agents then let the check of
-   *   any rollout wait
+   * @param hold takes an advisory lock in each database, for which any rollout's check waits until {@link MigrationLogin.release}
    * @param found the schema before any change
    */
   readonly beforeChanges: (hold: () => Promise<void>, found: FoundSchema) => Promise<void>
+  /** Called at each phase of a commit, so that tests can kill a process there. */
   readonly onStep?: (step: CommitStep) => Promise<void>
 }
 
@@ -56,7 +56,7 @@ export interface Names {
   readonly harmless: ReadonlySet<string>
   /** Tenant tables, their partitions, and views. */
   readonly tenant: ReadonlySet<string>
-  /** Tables that may differ by region. */
+  /** Tables that Meridian neither replicates nor keeps equal, so that their rows may differ by region. */
   readonly regional: ReadonlySet<string>
   /** The names that belong only to replicated (tenant or global) tables and their partitions. */
   readonly streamed: ReadonlySet<string>
@@ -100,8 +100,10 @@ export class MigrationLogin implements Disposable {
   /** Runs row changes without a pause. Set only with the option `rows`. */
   readonly backfill: Backfill | undefined
   readonly #options: MigrationLoginOptions
+  /** The one empty turn that {@link holdOwners} takes. */
   #firstTurn: Promise<void> | undefined
   #names: Promise<Names> | undefined
+  /** Set once the preparations for the first change have started. */
   #begun: Promise<unknown> | undefined
   /** Resolves when the last session that has asked for a turn has ended it. */
   #turn: Promise<void> = Promise.resolve()
@@ -126,6 +128,7 @@ export class MigrationLogin implements Disposable {
     return [...new Map(committed.map((each) => [quoteTable(each), each])).values()]
   }
 
+  /** Read from the lead, on its `control` connection, which is the login's own. Cached until the end of the next turn. */
   get names(): Promise<Names> {
     return (this.#names ??= this.databases.members[0].control.use((db) => readNames(db, this.databases.isWhole)))
   }
@@ -157,9 +160,9 @@ export class MigrationLogin implements Disposable {
   }
 
   /**
-   * Keeps tenants in the regions that own them now, before a backfill writes there. The first call takes a turn, which runs
-   * `beforeChanges`, and the rollout that the command starts there keeps tenants from moving. Each call also waits until no
-   * session pauses the writes.
+   * Keeps tenants from moving while a backfill writes at their owners. The first call takes a turn, and so runs
+   * `beforeChanges`. There the command starts a rollout, during which no tenant moves. Each call also waits until no session
+   * pauses the writes.
    */
   async holdOwners(): Promise<void> {
     await (this.#firstTurn ??= this.takeTurn().then((end) => end()))
@@ -172,6 +175,7 @@ export class MigrationLogin implements Disposable {
 
   /** Chooses the kinds of the tables that a transaction has created. The transaction calls this just before its commit. */
   readonly decide: Decide = (db, before, hasRows) => {
+    // A table that this login has made global may still become a tenant table, because tools often add foreign keys later.
     const made = this.decisions.filter(({ kind }) => kind === 'global').map(quoteTable)
     return decideKinds(db, before, this.#options.chosenKinds, new Set(made), hasRows)
   }
@@ -185,6 +189,7 @@ export class MigrationLogin implements Disposable {
       ),
     )
     const answers = results.map((each) => (each.status === 'fulfilled' ? each.value : undefined))
+    // A database that has not answered counts as -1, so that it is not chosen.
     const counts = answers.map((each) => (each === undefined ? -1 : (each[0] ?? 0)))
     const freezes = Math.max(...counts)
     const source = [nearest, ...members].find((each) => counts[members.indexOf(each)] === freezes) ?? nearest
@@ -196,6 +201,8 @@ export class MigrationLogin implements Disposable {
 
   /** Whether this login or an earlier one has committed a change that no schema version records yet. */
   async hasUnrecorded(): Promise<boolean> {
+    // Each change stores the last `completed` schema version in `meridian.unrecorded`. It is recorded once a later one
+    // completes.
     const sql = `select true from meridian.unrecorded join meridian.schema using (completed)`
     const found = await Promise.allSettled(
       this.databases.members.map(({ control }) => control.use((db) => value(db, sql))),

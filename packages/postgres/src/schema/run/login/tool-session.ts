@@ -56,6 +56,10 @@ const IS_DEFAULT_MODE = `select pg_catalog.to_json(pg_catalog.current_setting('t
   and pg_catalog.current_setting('transaction_read_only') = 'off')`
 const NEEDS_DEFAULT_MODE =
   'with --rows, a transaction that changes rows must be READ COMMITTED and READ WRITE, or it would not see its own changes'
+/**
+ * The SQLSTATEs for Meridian's errors. 08007 is transaction_resolution_unknown. Others get 55000,
+ * object_not_in_prerequisite_state.
+ */
 const SQLSTATES: Readonly<Partial<Record<string, string>>> = {
   INVALID_ARGUMENT: NOT_SUPPORTED,
   OUTCOME_UNKNOWN: '08007',
@@ -81,14 +85,17 @@ function failure(error: unknown, reason?: string): Buffer {
  * again in all databases. Answers are messages of PostgreSQL's protocol, without ReadyForQuery.
  */
 export class ToolSession {
+  /** The statements that the tool has made with SQL PREPARE, so that an EXECUTE is classified like its query. */
   readonly prepared: SqlPrepared = new SqlPrepared()
   readonly #login: MigrationLogin
+  /** The connection to the lead. `send` returns the raw response, `run` throws on an error, and `ask` returns a JSON value. */
   readonly #lead: Wire
   readonly #pid: number
   /** Settings with a dot in their name, which `pg_settings` does not list. */
   readonly #customSettings = new Set<string>()
   /** The statements to repeat if the current transaction is restarted in all databases. */
   #toRepeat: { readonly bytes: Buffer; readonly statement: Classified }[] = []
+  /** Set while the current transaction runs in all databases. */
   #transaction: Transaction | undefined
   /** The current transaction was begun by this class, and not by a BEGIN of the tool. */
   #isImplicit = false
@@ -146,6 +153,7 @@ export class ToolSession {
   async run(parsed: Parsed, encode: Encode, isOneOfMany: boolean): Promise<Buffer[]> {
     const answer = await this.#guarded(async () => {
       const names = await this.#login.names
+      // `harmless` lists the functions that change nothing. The result's `way` is its category, such as `read` or `write`.
       const statement = this.prepared.classify(parsed, names.harmless)
       if (isOneOfMany && this.status === 'I' && !['begin', 'commit', 'rollback'].includes(statement.way)) {
         await this.#lead.run('begin')
@@ -194,6 +202,7 @@ export class ToolSession {
   interrupt(): void {
     if (this.#transaction?.isCommitting) return
     this.#lead.close()
+    // The followers are the connections to the other databases.
     if (this.#isAlone) for (const { follower } of this.#login.databases.members) follower?.close()
     void this.#transaction?.rollBack()
   }
@@ -238,6 +247,7 @@ export class ToolSession {
    * 4. Any other statement runs in the lead alone, until one needs the pause. From then on, all but reads run in all databases.
    *
    * A statement `isSeen` if it returns rows to the tool, and `fills` if it may write rows. `code` is the body of a DO block.
+   * `tables` are all that it names, and `targets` those whose rows it changes.
    */
   async #run(statement: Classified, encode: Encode, names: Names): Promise<Buffer[]> {
     const { way, sql, node } = statement
@@ -262,8 +272,10 @@ export class ToolSession {
     // No other writer runs in a pause, so the isolation level means nothing.
     if (way === 'begin' || way === 'mode')
       return this.#transaction ? complete(way === 'begin' ? 'BEGIN' : 'SET') : lead.send(encode(sql))
+    // Inside a transaction, the lead rejects CREATE INDEX CONCURRENTLY with PostgreSQL's own error.
     if (way === 'index' || (way === 'upkeep' && this.status === 'I'))
       return this.status === 'I' ? this.#runAlone(statement, encode) : lead.send(encode(sql))
+    // Remember each dotted name in a SET, so that `#settings` can read its value.
     if (way === 'setting') for (const [name] of sql.matchAll(/\b[a-z_]\w*(\.\w+)+/gi)) this.#customSettings.add(name)
 
     const backfillResponse = backfill && (await this.#runAsRows(backfill, statement, encode, names))
@@ -282,8 +294,10 @@ export class ToolSession {
     // Rewrite the statement: a new column's DEFAULT now() must give existing rows the same time in all databases, and
     // CONCURRENTLY cannot run in the transaction that the pause has begun.
     const text = withOneTime(statement, transaction.time) ?? (wasIdle ? withoutConcurrently(statement) : sql)
+    // This aligns the databases' sequences, and has the written rows noted, so that the commit can compare them.
     await transaction.prepareFor(statement)
     if (way === 'read') return lead.send(encode(sql))
+    // Only a transaction that has changed something leads to a new schema version, and LOCK TABLE changes nothing.
     transaction.hasWritten ||= way === 'write' && !('LockStmt' in node)
     // The statement may change the catalog, so drop what the transaction has cached about tables and triggers.
     if (isRollbackTo || !statement.fills || statement.code !== '' || 'AlterTableStmt' in node)
@@ -301,6 +315,7 @@ export class ToolSession {
    */
   #followRollbacks({ kept }: Backfill, { node, way }: Classified): MeridianError | undefined {
     const { kind, savepoint_name: name = '' } = as(node, 'TransactionStmt') ?? {}
+    // `kept` counts all statements that the backfill has committed so far.
     if (this.status === 'I' || !this.#committedAt.has('')) this.#committedAt.set('', kept)
     if (kind === 'TRANS_STMT_SAVEPOINT') this.#committedAt.set(name, kept)
     const count = kept - (this.#committedAt.get(name) ?? kept)
@@ -324,7 +339,10 @@ export class ToolSession {
     const isPlain = ['InsertStmt', 'UpdateStmt', 'DeleteStmt'].some((kind) => kind in node) && targets.length === 1
     const writes = isPlain && targets.every((name) => names.streamed.has(name))
     const reads = way === 'read' && isSeen && all(node, 'LockingClause').length === 0
+    // The backfill cannot take a statement once the writes are paused, nor one that uses a table that differs by region.
     if (this.#transaction !== undefined || !(writes || reads) || tables.some((name) => names.regional.has(name))) {
+      // The usual path sends the text to all regions. After the tool has read restricted tenants, a DO block or a write that
+      // uses tenant tables may contain their values.
       if (!backfill.hasSeenRestricted || !fills || (code === '' && !tables.some((name) => names.tenant.has(name))))
         return undefined
       const text =
@@ -333,12 +351,14 @@ export class ToolSession {
       return this.refuse(new MeridianError('INVALID_ARGUMENT', text))
     }
     if (reads) {
+      // Wait until the lead has replicated the backfill's earlier writes.
       await backfill.beforeRead(tables.some((name) => names.tenant.has(name)))
       if (this.status !== 'I' && /advisory_xact/i.test(sql)) this.#toRepeat.push({ bytes: encode(sql), statement })
       return this.#lead.send(encode(sql))
     }
     const [isDefaultMode, settings] = await Promise.all([this.#lead.ask<boolean>(IS_DEFAULT_MODE), this.#settings()])
     if (!isDefaultMode) return this.refuse(new MeridianError('INVALID_ARGUMENT', NEEDS_DEFAULT_MODE))
+    // Keep tenants from moving to another region while the backfill writes at their owners.
     await this.#login.holdOwners()
     const answer = await backfill.write(statement, encode, settings)
     // The error came from another connection. Invalid SQL aborts the tool's own transaction too.
@@ -362,7 +382,9 @@ export class ToolSession {
       )
     }
     if (!isSeen) return false
+    // A cursor or a row lock would not survive the restart of the transaction at a later write, so the pause begins now.
     if (isOpen && ('DeclareCursorStmt' in node || all(node, 'LockingClause').length > 0)) return true
+    // A read of tenants also needs all databases if some of them lack tenants.
     const needsTenants = isOpen || !this.#login.databases.isWhole
     return tables.some((name) => names.regional.has(name) || (needsTenants && names.tenant.has(name)))
   }
@@ -427,7 +449,7 @@ export class ToolSession {
 
   /**
    * Reads the tool's session settings, to repeat them elsewhere. The role comes last, because it may not be allowed to set
-   * the others.
+   * the others. The transaction's own modes and `application_name` are left out.
    */
   #settings(): Promise<TransactionJournal['settings']> {
     return this.#lead

@@ -65,7 +65,7 @@ const NEXT_PHASE = {
   pausing: 'paused', // No write runs, and streams have brought every row. The tool's statements run.
   paused: 'compared', // Fence, streams and sequences fit the new tables, and definitions and rows are equal.
   compared: 'prepared', // Each record has the journal.
-  prepared: 'finished', // Each transaction has marked its record, and holds the row for which its streams wait.
+  prepared: 'finished', // Each transaction has set its record to committed, and holds a lock that makes incoming streams wait.
   finished: 'committing', // From here on there is no way back: one commit makes the agents repeat it in all others.
   committing: 'committed', // One database has confirmed. This phase is entered once for each that does.
   committed: 'committed',
@@ -78,6 +78,7 @@ export interface TransactionOptions {
   readonly databases: Databases
   /** The tool's session in the lead, outside a transaction. */
   readonly lead: Wire
+  /** The settings of the tool's session, which the followers get too. */
   readonly settings: TransactionJournal['settings']
   readonly onStep: (step: CommitStep) => Promise<void>
   /** Called once, when the transaction has ended and the pause is over. */
@@ -101,7 +102,7 @@ export type Decide = (
   hasRows: (table: QualifiedName) => Promise<boolean>,
 ) => Promise<Decision[]>
 
-/** What the transaction has done in one database. */
+/** What the transaction has done in one database: the tables that it has written, and a digest of each table's definition. */
 interface Outcome {
   readonly written: readonly Written[]
   readonly tables: TableDigests
@@ -142,7 +143,10 @@ export class Transaction {
   /** What `begin` is still waiting for. The error reports this if the time limit passes. */
   #waitsFor: string | undefined = 'not every owner has stopped its writes and sent its last rows'
   #expiry: string | undefined
-  /** What the fence currently notes about written rows. Undefined if that must be set before the next write. */
+  /**
+   * What the fence notes about written rows: nothing (`off`), the `rows`, or also their `tenants`. Undefined if that must be
+   * set before the next write.
+   */
   #noting: Noting | undefined
   #hasNoted = false
   #phase: keyof typeof NEXT_PHASE = 'pausing'
@@ -169,11 +173,13 @@ export class Transaction {
     )
     await Promise.all([
       databases.each((db) => openRecord(db, this.#id, pauseMs), signal),
+      // A barrier is the heartbeat row after a database's last write. Once all have arrived, no row is on its way.
       databases.awaitBarriers(signal, (why) => (this.#waitsFor = why)),
     ])
     this.#waitsFor = undefined
     for (const member of members.slice(1))
       void this.#requireForCommit(member, this.#wireOf(member).run(settingsSql(settings)))
+    // `ENTER` begins the transaction, lets it pass the fence, switches the publications off, and returns the catalog's state.
     this.#before = members.map((member) => this.#requireForCommit(member, this.#wireOf(member).ask<Before>(ENTER)))
     await this.#before[0]
     await this.#enter('paused')
@@ -193,13 +199,16 @@ export class Transaction {
     const calls = statement.isSeen && statement.functions.length > 0
     if (!calls && !this.#statementCache.get(keyOf(statement))?.isSplit) return answer
     const theirs = await Promise.all(others)
+    // If the results differ, `USED` finds the tenant tables that the transaction has locked, and the error names a split one.
     if (calls && !haveSameRows([answer, ...theirs])) {
       const [used] = await this.#sources.unequal(await lead.ask<Used[]>(USED))
       if (used !== undefined) throw splitRowsError(used.name)
     }
+    // A tool that repeats a statement until it changes no row must go on until no database has any left.
     return withGreatestCount(answer, theirs)
   }
 
+  /** Awaits only the lead. Each follower must fail or succeed as the lead does, or the commit is refused. */
   async #send(bytes: Buffer, sql: string): Promise<{ answer: Buffer[]; others: Promise<Buffer[]>[] }> {
     const [lead, ...followers] = this.#options.databases.members
     this.#addJournalBytes(bytes.length)
@@ -253,12 +262,14 @@ export class Transaction {
   async prepareFor(statement: Classified): Promise<void> {
     const { databases, lead } = this.#options
     const { tables, functions, code, isSeen, fills, retypes } = statement
-    // Go on only if the statement returns rows (`isSeen`), may write some (`fills`), or may rewrite a table with noted rows.
+    // Go on only if the statement returns rows (`isSeen`), may write some (`fills`), or changes a column's type (`retypes`),
+    // which may rewrite a table with noted rows. It must also name a table or function, or be a DO block (`code`).
     if (!(isSeen || fills || (retypes && this.#hasNoted)) || tables.length + functions.length + code.length === 0)
       return
     const key = keyOf(statement)
     let prepared = this.#statementCache.get(key)
     const sql = []
+    // Once any statement has named a split table, other tables may have got its rows, so each read is examined again.
     if (prepared === undefined || (isSeen && this.#sources.split !== undefined)) {
       const { mayDefine, ...named } = await lead.ask<Named>(aside(namedSql(statement)))
       const before = (await this.#before[0]) ?? assertNever()
@@ -268,6 +279,7 @@ export class Transaction {
       this.#statementCache.set(key, (prepared = { isSplit, mayDefine }))
       const due = named.sequences.filter(([name]) => !this.#restartedSequences.has(name))
       for (const [name] of due) this.#restartedSequences.add(name)
+      // `lendSql` restarts each sequence, in every database, at the lead's next value.
       if (due.length > 0) sql.push(lendSql(due))
     }
     // Notes are off where they could be incomplete, would cost more than a scan (`writesAll`: there is no WHERE), or would be
@@ -294,6 +306,7 @@ export class Transaction {
     await this.#enter('compared')
     await this.#prepare(decisions, compared)
     await this.#enter('prepared')
+    // `finishSql` sets the record to committed inside the transaction, so that both take effect together.
     await inAll(this.#options.databases.members, (each) => this.#wireOf(each).run(finishSql(this.#id, this.hasWritten)))
     await this.#enter('finished')
     this.#limit.signal.throwIfAborted()
@@ -324,6 +337,7 @@ export class Transaction {
     // These statements are pipelined. After a failure the later ones fail too, so the results are examined in their order.
     const [constraints, used, settled] = await Promise.allSettled([
       this.send(queryOf('set constraints all immediate'), 'COMMIT'),
+      // The tenant tables that the transaction has used, also through functions and triggers.
       databases.isWhole ? [] : lead.ask<Used[]>(USED),
       this.#settleAll(decide),
     ])
@@ -340,11 +354,14 @@ export class Transaction {
   async #settleAll(decide: Decide): Promise<{ decisions: Decision[]; found: Outcome[] }> {
     const { members, nearest, isLeadWhole } = this.#options.databases
     const before = await Promise.all(this.#before)
+    // Each sequence's furthest next value in any database, from before the transaction.
     const sequenceFloors = sequenceFloorsOf(before)
     const beforeOf = (member: Member): Before => ({
       ...(before[members.indexOf(member)] ?? assertNever()),
       sequenceFloors,
     })
+    // If no database holds every tenant, one sequence value could go to different rows in different regions. `assertOwnIds`
+    // refuses that below.
     const usedSequences = isLeadWhole
       ? []
       : await this.#inEach(members, (db, each) => readUsedSequences(db, beforeOf(each)))
@@ -354,6 +371,8 @@ export class Transaction {
       )
       return found === true
     }
+    // `OWN_SETTINGS` replaces the tool's settings with Meridian's. `offset` is the database's index among all, which chooses
+    // the ids that only it generates. `settleLike` repeats in another database what `settle` has worked out.
     const { decisions, settled } = await this.#inEach([nearest], async (db) => {
       await db.query(OWN_SETTINGS)
       const decided = await decide(db, beforeOf(nearest), hasRows)
@@ -379,6 +398,7 @@ export class Transaction {
     const { members, defaults } = databases
     const sequenceFloors = sequenceFloorsOf(await Promise.all(this.#before))
     await databases.each(async (db, member) => {
+      // With these, an agent that replays the transaction can check that each table gets the same rows.
       const digests = compared.map(
         ({ table, sql, digests: all }) => [formatTable(table), sql, all[members.indexOf(member)] ?? ''] as const,
       )
@@ -421,14 +441,13 @@ export class Transaction {
     const bytesLeft = (): number => JOURNAL_BYTES_MAX - this.#bytes
     const comparing = { databases, inEach: this.#inEach, ...patchRules, bytesLeft, onPatch }
     const compared: Compared[] = []
-    // OIDs differ between databases, and only the lead's are used. So a table that only another database has written gets
-    // none.
+    // OIDs differ between databases, and only the lead's are used. So a table that only another database has written gets none.
     const all = found.flatMap(({ written }, at) => written.map((table) => (at === 0 ? table : { ...table, oid: '' })))
     for (const [table, ...same] of Map.groupBy(all, quoteTable).values()) {
       if (table === undefined) continue
       const perDatabase = [table, ...same]
-      // `fallbacks` are the values that existing rows got for new columns. `notes` counts the noted writes, and null makes the
-      // comparison read the whole table.
+      // `fallbacks` are the values that existing rows got for new columns. `hasRows` is false if no rows need comparing.
+      // `notes` counts the noted writes, and null makes the comparison read the whole table.
       const hasSameFallbacks = areAllEqual(perDatabase.map(({ fallbacks }) => fallbacks))
       if (hasSameFallbacks && perDatabase.every(({ hasRows, notes }) => !hasRows || notes === 0)) continue
       const notes = hasSameFallbacks && perDatabase.every((each) => each.notes !== null) ? table.notes : null
@@ -505,6 +524,7 @@ export class Transaction {
     const release = async (member: Member): Promise<void> => {
       const wire = this.#connectionOf(member)
       if (wire !== lead && wire.isBusy) wire.cut(new Error('the transaction was rolled back'))
+      // The status `I` means that no transaction is open.
       if (wire.status !== 'I') await wire.run('rollback').catch(() => {})
       if (wire !== lead)
         wire.run('discard temp; reset all; reset role; select from pg_advisory_unlock_all()').catch(() => {})
@@ -515,6 +535,7 @@ export class Transaction {
           !ended.late.includes(member.node) && db.query(reopened),
         ]),
       )
+      // Delete the fence's notes of written rows, which mean nothing once the transaction has ended.
       if (this.#hasNoted) member.control.run(FORGET_NOTES).catch(() => {})
     }
     // Do not wait long for a database that does not respond: its agent cleans up in the same way.
