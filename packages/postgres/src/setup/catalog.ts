@@ -70,13 +70,14 @@ export interface Relation extends QualifiedName {
   readonly root: QualifiedName | null
   /** The table has a parent or a child by `INHERITS`. */
   readonly inherits: boolean
+  /** The table has REPLICA IDENTITY FULL. */
   readonly fullIdentity: boolean
   /** The table's row security policies apply to the connected role, even with the privileges of the owner. */
   readonly forcesPolicies: boolean
   /** The connected role can read all its rows. */
   readonly isReadable: boolean
   readonly ofExtension: boolean
-  /** The column that the fence reads. */
+  /** The tenant column, as the table's fence triggers read it. Null if the table has no such trigger, or is a global table. */
   readonly fencedBy: string | null
   readonly columns: readonly Column[]
   readonly indexes: readonly UniqueIndex[]
@@ -92,7 +93,7 @@ export interface Via {
   readonly parent: Sharded
   /** The tenant column as it is now, if it exists. */
   readonly present: Column | undefined
-  /** `install` has yet to fill the column, and to set the replica identity. */
+  /** `meridian postgres install` has yet to fill the tenant column, and to set the replica identity. */
   readonly isPending: boolean
   /** Builds the join condition between a row and its parent, from their aliases. */
   readonly joins: (row: string, parent: string) => string
@@ -110,6 +111,7 @@ export interface ReplicatedTable extends Relation {
 /** A listed table that can be sharded. */
 export interface Sharded extends ReplicatedTable {
   readonly tenant: Column
+  /** The type of the tenant ids: bigint (for any integer type), uuid or text. */
   readonly keyType: KeyType
 }
 
@@ -123,6 +125,7 @@ const named = (oid: string): string =>
 const columnsAt = (table: string, numbers: string): string =>
   `array(select attname from unnest(${numbers}) with ordinality u (number, place)
          join pg_attribute on attrelid = ${table} and attnum = number order by place)`
+/** SQL for the rows of a query as a JSON array of objects. */
 const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
 
 /** SQL for the oids of the table with the schema `$1` and the name `$2`, and of its partitions. It needs no right on the schema. */
@@ -140,7 +143,10 @@ export const oidsOf = (names: string): string => `
   select found.oid from unnest(${names}) given (name), parse_ident(given.name) parts, pg_class found, pg_namespace place
   where place.oid = found.relnamespace and place.nspname = parts[1]::name and found.relname = parts[2]::name`
 
-/** A query for tables in the form of `meridian.listed_table`, from their quoted names in $1 and their tenant columns in $2. */
+/**
+ * A query that stands in for `meridian.listed_table`, where an installation records its tables and their tenant columns. It
+ * takes the quoted names from $1 and the tenant columns from $2, and `position` counts from 1.
+ */
 export const LISTED_IN_PARAMETERS = `select relation::regclass, tenant_column, position
   from unnest($1::text[], $2::name[]) with ordinality t (name, tenant_column, position), lateral (${oidsOf('array[t.name]')}) found (relation)`
 
@@ -169,6 +175,7 @@ const COLUMNS = `
               where d.classid = 'pg_type'::regclass and d.objid = a.atttypid and d.refclassid = 'pg_class'::regclass
            ) used join pg_sequence on seqrelid = used.objid limit 1)`)} as sequence
   from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped order by a.attname`
+/** The query for {@link UniqueIndex}. A deferrable index (not `indimmediate`) cannot be a replica identity. */
 const INDEXES = `
   select x.relname as name, ${columnsAt('c.oid', '(i.indkey::int2[])[0:i.indnkeyatts - 1]')} as columns,
          i.indisprimary as primary,
@@ -178,6 +185,10 @@ const INDEXES = `
   where i.indrelid = c.oid and i.indisvalid and (i.indisunique or i.indisexclusion) order by 1`
 /** SQL for `confdelsetcols`. It goes through JSON, because `inspect` also reads PostgreSQL 14, which lacks this column. */
 const SET_COLUMNS = `translate(to_jsonb(k) ->> 'confdelsetcols', '[]', '{}')::int2[]`
+/**
+ * The query for {@link ForeignKey}. The action codes are `n` for SET NULL, `a` for NO ACTION and `r` for RESTRICT. `conparentid
+ * = 0` leaves out the copies of a constraint that PostgreSQL makes for partitions.
+ */
 const FOREIGN_KEYS = `
   select k.conname as name, ${columnsAt('k.conrelid', 'k.conkey')} as columns, ${named('k.confrelid')} as target,
          ${columnsAt('k.confrelid', 'k.confkey')} as "targetColumns",
@@ -190,7 +201,8 @@ const TRIGGERS = `
   from pg_trigger where tgrelid = c.oid and not tgisinternal`
 
 /**
- * Reads all tables and views outside the schemas of PostgreSQL and Meridian, sorted by name.
+ * Reads all tables and views outside the schemas of PostgreSQL and Meridian, sorted by name. `fencedBy` is found as the column
+ * on which the fence's first trigger depends, through its WHEN condition.
  *
  * @param only reads just these tables and their partitions, even in the schema `meridian`
  */

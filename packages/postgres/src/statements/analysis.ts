@@ -43,12 +43,15 @@ export interface StatementAnalysis extends Confinement {
   /** The text without its literals and comments. Empty if they could not be told from the rest. */
   readonly shape: string
   /**
-   * A narrower confinement that depends on the session, as for `where tenant_id = current_setting('app.tenant')::bigint`. The
-   * proxy may use it only after the queries in `conditions`, and the `settingQueries` of its pins, have each returned a row
-   * there.
+   * A narrower confinement that depends on the session, as for `where tenant_id = current_setting('app.tenant')::bigint`.
+   * Before the proxy uses it, it runs some queries in the session, which must each return a row: those in `conditions`, which
+   * check that unknown tables are temporary, and those that read the settings of its pins.
    */
   readonly bySettings?: (Confinement & Pick<StatementAnalysis, 'unproven' | 'needsLatest'>) | undefined
-  /** The kinds of tables that the statement uses in any way: tenant, global, shared or local. */
+  /**
+   * The kinds of tables that the statement uses in any way. Beside tenant and global tables, there are two unreplicated kinds:
+   * shared tables, which the user fills alike in every region, and local ones, which have each region's own rows.
+   */
   readonly touches: ReadonlySet<TableKind>
   readonly writes: ReadonlySet<TableKind>
   /** The kinds of tables that the statement locks, by `FOR UPDATE` and the like. */
@@ -60,9 +63,12 @@ export interface StatementAnalysis extends Confinement {
    * `nextval`) is listed only if the statement writes nothing, because the client then fetches the ids for a later statement.
    */
   readonly perDatabase: readonly PerDatabase[]
-  /** Further such features, each with a query by which the session can rule it out. Forecasts of refusals ignore them. */
+  /**
+   * Features of that kind that the statement only may use. Each has a query (`unless`) that rules the use out if it returns a
+   * row in the session. `meridian postgres inspect` ignores them when it predicts refusals.
+   */
   readonly possibleUses?: readonly PossibleUse[]
-  /** A relation whose definition the statement changes, and whose name may also mean a temporary one. */
+  /** A relation that the statement's DDL changes, and whose name a temporary relation of the session could hide (shadow). */
   readonly shadowableName?: string | undefined
   /** A query that gives a row if the statement is certain to change only temporary relations, and so not the schema. */
   readonly shadowedSql?: string | undefined
@@ -74,7 +80,7 @@ export interface StatementAnalysis extends Confinement {
   readonly insertsGlobalRow?: boolean
   /** The statement has the same result in each database that has the same tenant and global rows, at any time. */
   readonly isRepeatable?: boolean
-  /** An update assigns the tenant column, perhaps the value that it has. */
+  /** An UPDATE assigns the tenant column, though perhaps only to its present value. */
   readonly setsTenant: boolean
   /**
    * The statement may do more than its text shows, as through a function that the analyzer cannot follow. It is then open, and
@@ -102,11 +108,11 @@ export interface StatementAnalysis extends Confinement {
   readonly onlyInserts?: boolean
   /** The statement's only use of a tenant table inserts or upserts one row, which cannot have two owners. */
   readonly insertsOneRow?: boolean
-  /** The statement calls `meridian.owns`, which describes the database that runs it. */
+  /** The statement calls `meridian.owns`, which says if this database owns a tenant, so its result depends on where it runs. */
   readonly callsOwns?: boolean
   /** If the statement's values name no tenant: its conditions, from which the proxy builds queries (probes) that find them. */
   readonly probePlan?: ProbePlan | undefined
-  /** The tenant column of the target table, if the statement is a COPY FROM STDIN to which a WHERE clause can be added. */
+  /** The tenant column of the target table, if the statement is a COPY FROM STDIN to which the proxy can add a WHERE clause. */
   readonly copyTenant?: string | undefined
   /** The names of the local (unreplicated) tables that the statement uses, in lower case and without schema. */
   readonly localNames?: readonly string[]
@@ -168,6 +174,7 @@ function implicitEffectsOf(catalog: Catalog): Effects {
 const keepsSession = ({ changesSession, hasUnknownName, opensCursor }: Effects): boolean =>
   !changesSession && !hasUnknownName && opensCursor !== 'held'
 
+/** `ids` stands for a call of `nextval`. It is left out if the statement also writes. */
 const perDatabaseOf = ({ perDatabase, writes }: Effects): PerDatabase[] =>
   [...perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
 
@@ -194,8 +201,12 @@ export function factsOf(effects: Effects): Facts {
     changesRoles: effects.changesRoles,
     commitsPrepared: effects.commitsPrepared,
     localNames: [...effects.localNames],
+    // A read that calls a function such as `txid_current()` (`transactionCall`) needs the owner too, because a copy has other
+    // transaction ids.
     ownerOnly: ownerOnly.get('tenant') ?? (onlyReads ? effects.transactionCall : undefined),
     homeOnly: ownerOnly.get('global'),
+    // `searches` has the kinds of tables in which an UPDATE or DELETE looks for rows, and a lagging copy would miss some. A
+    // write of global rows may likewise depend on the rows that the statement reads.
     needsLatest: searches.has('tenant') || (writes.has('global') && (onlyReads || ownerOnly.has('global'))),
     searchesGlobal: searches.has('global'),
   }
@@ -243,6 +254,7 @@ export function mapPins(analysis: StatementAnalysis, replace: (pin: Pin) => Pin)
   const mapped = <T extends Confinement>(each: T): T => ({
     ...each,
     pins: each.pins.map(replace),
+    // If only the statement's reads are open, these pins confine the rows that it writes or locks.
     targetPins: each.targetPins?.map(replace),
   })
   return { ...mapped(analysis), bySettings: analysis.bySettings && mapped(analysis.bySettings) }
@@ -272,6 +284,7 @@ function hasSessionSettings(
 ): boolean {
   // A function of the application may hide the built-in one, depending on the search path.
   if (changesSettings || (found.settingPins.size > 0 && catalog.routines.has('current_setting'))) return false
+  // `settingPins` are the pins that read a setting. None may read one that a called function overrides with a SET clause.
   return !found.settingPins.values().some(({ setting }) => overriddenSettings.has(setting?.name?.toLowerCase() ?? ''))
 }
 
@@ -300,6 +313,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
     spend(0)
     return unreadable(shape, 'has a syntax error, or is nested too deeply')
   }
+  // Add the effects of the application's operators, casts and domains whose names are in the text.
   if (found.hasExpressions) effects.operators(shape)
   // A stray column is a system column, such as `xmin`, whose table is unknown. It counts for each kind of table that is used.
   for (const name of found.strayColumns) for (const kind of effects.touches) effects.systemColumn(kind, name)
@@ -309,7 +323,8 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   // An `unproven` statement must run at an owner even if it only reads. So if it has no target, every use becomes one.
   if (effects.unproven !== undefined && found.targets.size === 0)
     for (const use of found.uses.keys()) found.targets.add(use)
-  // If some targets are unknown, the known ones are not enough to choose the database.
+  // A target is hidden if it is in code that was only scanned for names. If some targets are unknown, the known ones are not
+  // enough to choose the database.
   if (effects.hasHiddenTarget || found.strayColumns.size > 0) found.targets.clear()
   // A doubt comes from code that the statement runs, or from a table that the catalog lacks.
   const codeDoubt = effects.doubt ?? (found.hasExpressions ? schemaDoubt : undefined)

@@ -24,8 +24,8 @@ export interface AnalyzedText {
 }
 
 /**
- * A longer text is folded before it is parsed: its repeated list items, such as the rows of a bulk INSERT, are removed. If the
- * shape is still longer, the result has only its first `SHOWN_CHARS` characters.
+ * A longer text is folded before it is parsed: its repeated list items, such as the rows of a bulk INSERT, are removed. If even
+ * the folded shape is longer than this, the returned analysis keeps only its first `SHOWN_CHARS` characters.
  */
 const SHORT_CHARS_MAX = 16 * 1024
 /** The parse tree of a longer shape can take several hundred megabytes. The 65,535 parameters that PostgreSQL allows fit. */
@@ -40,20 +40,24 @@ const SHOWN_CHARS = 200
 const HAS_DO = /(?:^|;)\s*do\b/i
 const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
 /**
- * Matches any text that may itself use an advisory lock, a row lock, LISTEN or NOTIFY. Each database has these for
- * itself, so such a statement may have to run in one agreed region, the home.
+ * Matches any text that may itself use an advisory lock, a row lock, LISTEN or NOTIFY. Each database has these for itself, so
+ * such a statement may have to run in one agreed region, the home. A name with Unicode escapes (`U&"`) could spell any of them.
  */
 export const MAY_NEED_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|u&"|${ROW_LOCK.source}`, 'i')
 
+/** Whether a string literal may be code: in a DO block, or for a function that runs SQL, such as `query_to_xml`. */
 const hasCodeInLiterals = (shape: string): boolean => HAS_DO.test(shape) || RUNS_QUERY.test(shape)
 
+/** Estimates the memory of a cached analysis. `probePlan` has the conditions from which queries for its tenants are built. */
 const bytesOf = ({ shape, pins, probePlan }: StatementAnalysis): number =>
   (probePlan ? probePlan.uses.length * PIN_BYTES + probePlan.size * 2 * SLOT_BYTES : 0) +
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, ANALYSIS_BYTES + 2 * shape.length)
 
 /** Analyzes statements against one snapshot of a database's schema. */
 export class Analyzer {
-  /** Some function, view or policy matches {@link MAY_NEED_HOME}. */
+  /**
+   * Some function, view, trigger or policy matches {@link MAY_NEED_HOME}, so a statement may need the home without showing it.
+   */
   readonly hasCodeOfHome: boolean
   readonly #catalog: Catalog
   /** Why any expression in this schema may reach any tenant, if so, as when a cast reads a tenant table. */
@@ -95,6 +99,7 @@ export class Analyzer {
     if (analysis === undefined) {
       // The cache gets a clone of the shape, because in V8 a substring keeps the whole original text in memory.
       analysis = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
+      // `withCode` scans the query of a PREPARE for advisory locks and other features that each database has for itself.
       if (HAS_PREPARE.test(shape) && analysis.isUnparsed !== true) analysis = withCode(analysis, [shape], this.#catalog)
       // The code of DO or `query_to_xml` is a literal, so its analysis holds for no other statement of the shape.
       if (hasCodeInLiterals(shape))
@@ -133,6 +138,7 @@ export class Analyzer {
     if (isTooDeep(shape)) return byWords('is nested too deeply')
     // The parser cannot be interrupted, so its work is counted in advance.
     spend(PARSER_STEPS_PER_TOKEN * (shape.slice(0, SHORT_CHARS_MAX).match(SHAPE_TOKEN)?.length ?? 0))
+    // First try the shape with quotes around the words that are names in this database but keywords of the parser.
     for (const candidate of [withQuotedNames(shaped, this.#keywordNames), shaped]) {
       const analysis = candidate && judge(candidate, this.#catalog, this.#schemaDoubt)
       if (analysis !== undefined && analysis.isUnparsed !== true) return { ...analysis, shape }
@@ -154,13 +160,16 @@ export class Analyzer {
     // In a string with escapes, `\n` separates two words.
     const words = sql.replaceAll(/\\[nrtf]/g, ' ')
     let byWords = judgeByWords(words, analysis.shape, 'runs code that may use any table', this.#catalog)
+    // The words alone may miss a change of roles, which must run at the home (`homeOnly`). So also scan the decoded literals.
     const decoded = sql.length <= charsMax ? decodedShapeOf(sql, hasStandardStrings) : undefined
     const { changesRoles, homeOnly } = withCode(analysis, decoded?.literals ?? [], this.#catalog)
     if (changesRoles === true) byWords = { ...byWords, changesRoles, homeOnly, changesSettings: true }
+    // EXECUTE may run any SQL. `unproven` keeps the statement at the owner of a tenant, and `needsLatest` off any lagging copy.
     const unproven = /\bexecute\b/i.test(words) ? 'runs code, which may write or lock any table' : analysis.unproven
     return unproven === undefined ? byWords : { ...byWords, unproven, needsLatest: true, changesSettings: true }
   }
 
+  /** Adds an analysis, and evicts the oldest ones while the cache is too large. */
   #addToCache(analysis: StatementAnalysis): void {
     this.#cache.set(analysis.shape, analysis)
     this.#bytes += bytesOf(analysis)

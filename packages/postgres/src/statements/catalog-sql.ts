@@ -58,11 +58,13 @@ export interface StoredColumn {
 }
 
 export interface StoredRelation extends QualifiedName {
+  /** The relation's OID. */
   readonly id: string
   /** The OID of the root of the partition tree, or the relation's own if it is not a partition. */
   readonly root: string
   /** The tables that inherit from this one, other than partitions. */
   readonly inheritors?: readonly QualifiedName[]
+  /** The query of a view. */
   readonly view: string | null
   /** The view has `security_invoker`, so the policies of its reader apply to its tables. */
   readonly isSecurityInvoker?: boolean
@@ -72,16 +74,20 @@ export interface StoredRelation extends QualifiedName {
   /** A trigger of Meridian gives each row the tenant of the parent row that it refers to. */
   readonly followsParent: boolean
   readonly columns: readonly StoredColumn[]
-  /** Unique indexes and exclusion constraints. `isTotal`: no two rows have the same values in these columns. */
+  /**
+   * Unique indexes and exclusion constraints. `isTotal`: it is a valid unique index without a WHERE clause or expressions, so
+   * no two rows have the same values in these columns.
+   */
   readonly uniques: readonly {
     readonly name: string
     readonly columns: readonly string[]
     readonly isTotal: boolean
-    /** The only key of a unique index on an expression that covers all rows. */
+    /** The expression, such as `lower(email)`, if it is the only key of a unique index without a WHERE clause. */
     readonly expression?: string | null
   }[]
   readonly foreignKeys: readonly {
     readonly columns: readonly string[]
+    /** The OID of the referenced table. */
     readonly target: string
     readonly targetColumns: readonly string[]
     readonly isValid: boolean
@@ -89,6 +95,7 @@ export interface StoredRelation extends QualifiedName {
     readonly onDelete: Access | null
     readonly onUpdate: Access | null
   }[]
+  /** `on` has the accesses of the table that run the hook. */
   readonly hooks: readonly (Hook & { readonly on: readonly Access[] })[]
 }
 
@@ -119,7 +126,7 @@ export interface StoredCatalog {
 
 /** Lower OIDs are those of PostgreSQL itself. */
 const FIRST_OID = 16_384
-/** Extensions in which no function runs SQL. */
+/** Extensions in which no function runs SQL, so their functions use no table. */
 const PLAIN_EXTENSIONS = `'{btree_gin,btree_gist,citext,cube,earthdistance,fuzzystrmatch,hstore,insert_username,intarray,isn,ltree,moddatetime,
   pg_buffercache,pg_prewarm,pg_stat_statements,pg_trgm,pg_uuidv7,pgcrypto,pgstattuple,plpgsql,seg,sslinfo,unaccent,uuid-ossp,vector}'`
 const OF_APPLICATION = `nspname !~ '^pg_(temp|toast)' and nspname not in ('information_schema', 'meridian')`
@@ -175,11 +182,13 @@ const COLUMNS = `
       and case when attgenerated = '' then pg_get_expr(adbin, 0) ~ '^nextval[(][^()]*[)]$|(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "hasGeneratedId"
   from pg_attribute, lateral (select coalesce(nullif(typbasetype, 0), oid) as base from pg_type where oid = atttypid) b
   where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum`
+/** An exclusion constraint is listed without columns. The slice of `indkey` leaves out INCLUDE columns. */
 const UNIQUES = `
   select relname as name, indisvalid and indpred is null and indexprs is null and indisunique and not indisexclusion as "isTotal",
     case when indisvalid and indpred is null and indisunique and indnkeyatts = 1 then pg_get_expr(indexprs, indrelid) end as expression,
     case when indisexclusion then '{}' else ${columnsAt('c.oid', '(indkey::int2[])[0:indnkeyatts - 1]')} end as columns
   from pg_index join pg_class x on x.oid = indexrelid where indrelid = c.oid and (indisunique or indisexclusion)`
+/** The action codes are `c` for CASCADE, `n` for SET NULL and `d` for SET DEFAULT. */
 const FOREIGN_KEYS = `
   select ${columnsAt('conrelid', 'conkey')} as columns, confrelid as target, ${columnsAt('confrelid', 'confkey')} as "targetColumns",
     convalidated as "isValid", case when confdeltype = 'c' then 'delete' when confdeltype in ('n', 'd') then 'update' end as "onDelete",
@@ -188,6 +197,8 @@ const FOREIGN_KEYS = `
 /**
  * The relation's triggers, policies, rules, defaults, domains and check constraints that run code, each with the accesses that
  * fire it. The bits of `tgtype` are 4 for INSERT, 8 for DELETE, 16 for UPDATE and 32 for TRUNCATE, which counts as a delete.
+ *
+ * In `polcmd`, `a` is INSERT, `w` UPDATE and `d` DELETE. In `ev_type`, 2 is UPDATE, 3 INSERT, and 1 the SELECT rule of a view.
  */
 const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule", starts_with(name, 'the trigger ') as "isTrigger" from (
   select 'the trigger ' || tgname as name, ${expressionCallsOf('pg_trigger', 't.oid', 'tgqual')} as source,
@@ -220,10 +231,12 @@ const VOID_FUNCTIONS = `
   select proname from pg_proc where oid < ${FIRST_OID} and pronamespace = 'pg_catalog'::regnamespace
   group by proname having bool_and(prorettype = 'void'::regtype)`
 
+/** Functions with the types `internal`, `cstring` or `trigger` are left out: they serve PostgreSQL itself, as for type input. */
 const MUTABLE_FUNCTIONS = `
   select distinct proname from pg_proc where oid < ${FIRST_OID} and pronamespace = 'pg_catalog'::regnamespace and provolatile <> 'i'
     and not (proargtypes::oid[] || prorettype) && '{internal,cstring,trigger}'::regtype[]::oid[]
     and oid not in (select oprcode::oid from pg_operator where oid < ${FIRST_OID} union all select typsend::oid from pg_type)`
+/** The query for {@link StoredRelation}. `zz_meridian_via` is the trigger that gives a row the tenant of its parent row. */
 const RELATIONS = `
   select c.oid as id, nspname as schema, relname as name, coalesce(pg_partition_root(c.oid)::oid, c.oid) as root,
     ${list(INHERITORS)} as inheritors, ${list(POLICIES)} as policies, case when relkind = 'm' then pg_get_viewdef(c.oid) end as materialized,
@@ -233,6 +246,12 @@ const RELATIONS = `
     ${list(COLUMNS)} as columns, ${list(UNIQUES)} as uniques, ${list(FOREIGN_KEYS)} as "foreignKeys", ${list(HOOKS)} as hooks
   from pg_class c join pg_namespace n on n.oid = relnamespace
   where c.oid >= ${FIRST_OID} and relkind in ('r', 'p', 'v', 'm', 'f', 'S') and ${OF_APPLICATION}`
+/**
+ * The query for {@link StoredRoutine}. The three branches of `source` are:
+ * - Empty, for a routine that uses no table: one of {@link PLAIN_EXTENSIONS}, or an immutable one of an extension or in C.
+ * - For an aggregate, calls of its support functions.
+ * - For SQL and PL/pgSQL, the parameters' defaults and the body.
+ */
 const ROUTINES = `
   select nspname as schema, proname as name, lanname as language, provolatile = 'v' as "isVolatile", prosecdef as "isSecurityDefiner",
     prorettype = 'trigger'::regtype as "isTrigger", ${list(PARAMETERS)} as parameters,
@@ -243,11 +262,13 @@ const ROUTINES = `
   from pg_proc p join pg_namespace n on n.oid = pronamespace join pg_language l on l.oid = prolang,
     lateral (select ${extensionOf('pg_proc', 'p.oid')} as extension) e
   where p.oid >= ${FIRST_OID} and ${OF_APPLICATION}`
+/** The query for `builtIn`. A function that the application has created in `pg_catalog` does not count. */
 const BUILT_IN = `
   select nspname as schema, array(select relname from pg_class where relnamespace = n.oid and relkind in ('r', 'v', 'S')
     union select proname from pg_proc where pronamespace = n.oid and (oid < ${FIRST_OID} or nspname <> 'pg_catalog')) as names
   from pg_namespace n where nspname in ('pg_catalog', 'information_schema', 'meridian')`
 const typeName = (id: string): string => `(select lower(typname) from pg_type named where named.oid = ${id})`
+/** The query for `everywhere`: the application's operators, casts, domain constraints and domain defaults. */
 const EVERYWHERE = `
   select 'the operator ' || oprname as name,
       ${callsOf('pg_operator', 'o.oid')} as source,

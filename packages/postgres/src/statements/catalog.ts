@@ -24,6 +24,7 @@ export type TableKind = 'tenant' | 'global' | 'shared' | 'local'
 
 /** A relation of the application. */
 export interface Table {
+  /** The relation as the catalog query has returned it. */
   readonly stored: StoredRelation
   /** The table's name for messages. */
   readonly label: string
@@ -37,7 +38,7 @@ export interface Table {
   readonly caseKeys: ReadonlySet<string>
   /** Foreign keys that stay within a tenant, by their column. */
   readonly parents: Map<string, { readonly table: Table; readonly column: string }>
-  /** Foreign keys that stay within a tenant unless they refer to a row that has none. */
+  /** Foreign keys that stay within a tenant, unless they refer to a row whose tenant column is NULL. */
   readonly optionalParents: Table['parents']
   /** The triggers, policies, rules, defaults and constraints that run code, including those of the partitions. */
   readonly hooks: (Hook & { readonly on: readonly Access[] })[]
@@ -53,8 +54,9 @@ export interface Catalog {
   readonly routines: ReadonlyMap<string, readonly Routine[]>
   /** The names of the relations and functions of PostgreSQL and Meridian, by schema. */
   readonly builtIn: ReadonlyMap<string, ReadonlySet<string>>
-  /** The built-in functions that are not immutable. They may run on a replica only if `allow-list.ts` says so. */
+  /** The built-in functions that are not immutable. Only those on a list of known harmless ones may run on a replica. */
   readonly mutableFunctions: ReadonlySet<string>
+  /** The built-in functions that return nothing, such as `pg_advisory_lock`. */
   readonly voidFunctions: ReadonlySet<string>
   /** The names of the application's operators, casts and domains, including those that run no code of its own. */
   readonly ownOperators: ReadonlySet<string>
@@ -97,10 +99,13 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
   const column = listed?.column
   // A local table has no entry. In place of a tenant column, a shared table has null, and a global table has `NO_TENANT`.
   const kind = column === undefined ? 'local' : column === null ? 'shared' : column === NO_TENANT ? 'global' : 'tenant'
-  // A unique index covers neither the other partitions of a partition's table, nor the tables that inherit.
+  // Keys must be unique in the whole table. An index of one partition does not cover the other partitions, and no index covers
+  // the tables that inherit. `root` is the OID of the top of the partition tree, or the table's own.
   const uniques = stored.root === stored.id && !stored.inheritors?.length ? stored.uniques : []
+  // `isTotal`: the index is valid, and has neither a WHERE clause nor expressions.
   const isUnique = (name: string): boolean =>
     uniques.some(({ columns, isTotal }) => isTotal && columns.length === 1 && columns[0] === name)
+  // A column has a `type` only if it is an integer, uuid or text with the built-in `=`, so that the proxy can read its values.
   const keys = stored.columns.filter(({ name, type }) => type !== null && isUnique(name))
   return {
     stored,
@@ -163,6 +168,7 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
     for (const key of table.stored.foreignKeys) {
       const target = byId.get(key.target)
       if (key.onDelete ?? key.onUpdate) target?.cascades.push({ table, key })
+      // A parent is a whole tenant table, not a partition. A key that is NOT VALID proves nothing about existing rows.
       if (table.kind !== 'tenant' || target?.kind !== 'tenant' || target.stored.root !== key.target) continue
       const [own, column] = identifyingPair(table, target, key)
       if (own === undefined || column === undefined || !key.isValid) continue
@@ -181,6 +187,8 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
     builtIn: new Map(stored.builtIn.map(({ schema, names }) => [schema, new Set(names)])),
     mutableFunctions: new Set(stored.mutableFunctions),
     voidFunctions: new Set(stored.voidFunctions),
+    // `mention` is the name of an operator, domain or cast target. An empty `source` means that it runs no code of the
+    // application.
     ownOperators: new Set(stored.everywhere.flatMap(({ mention }) => mention ?? [])),
     everywhere: stored.everywhere.filter(({ source }) => source !== ''),
   }

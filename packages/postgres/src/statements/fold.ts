@@ -91,6 +91,9 @@ function findRepetitions(shape: string, starts: readonly number[], origins: Int3
     const list = lists[depth]
     while ((starts[literal] ?? Infinity) < at) literal++
     command ||= token
+    // A bracket opens a list of elements only after IN or ARRAY, and the keyword VALUES opens a list of rows. The last branch
+    // abandons a list: at any other token between rows, such as ON CONFLICT, or at a word such as SELECT, which begins a
+    // subquery.
     if (token === '(' || token === '[') {
       if (++depth <= DEPTH_MAX) lists[depth] = last === 'in' || last === 'array' ? listOf('elements') : undefined
     } else if (token === ')' || token === ']') {
@@ -100,13 +103,14 @@ function findRepetitions(shape: string, starts: readonly number[], origins: Int3
       endItem(list, at)
       if (list !== undefined) list.item = { at, literal }
     } else if (token === ';' && depth === 0) {
+      // Only a repeated query or DML statement is removed. Other commands, such as DDL, are all kept.
       if (DATA_STATEMENTS.has(command)) endItem(statements, at)
       statements.item = { at, literal }
       lists[0] = undefined
       command = ''
     } else if (token === 'values' && last !== '.' && depth <= DEPTH_MAX) lists[depth] = listOf('rows')
     else if (list !== undefined && (list.kind === 'rows' || DATA_STATEMENTS.has(token))) lists[depth] = undefined
-    // A column may be called `values`.
+    // If a comma follows `values`, that word was the name of a column, and no list has begun.
     if (last === 'values' && token === ',' && list !== undefined) lists[depth] = undefined
     last = token
   }
@@ -145,9 +149,12 @@ export function unfold(
   hasStandardStrings: boolean,
 ): { analysis: StatementAnalysis; literals: (string | undefined)[] } {
   const values = new Map<number | undefined, Set<string | undefined>>()
+  // `bySettings` is an alternative analysis with pins of its own. `targetPins` is set if only the written or locked rows are
+  // pinned.
   const pins = [analysis, analysis.bySettings].flatMap((each) => each?.targetPins ?? each?.pins ?? [])
   for (const { slots } of pins) for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
   if (values.size === 0) return { analysis, literals: [] }
+  // Scan the text again, and collect the different values for which each pinned literal of the folded shape stands.
   let index = 0
   scanLiterals(sql, hasStandardStrings, (value) => {
     const found = values.get(representatives[index++])
@@ -168,6 +175,7 @@ export function unfold(
       for (const value of set) slots.push({ literal: literals.push(value) - 1, isArray: set === arrays })
     return slots
   }
+  // Several pins may share one list of slots, which is then unfolded only once.
   const unfolded = new Map([...new Set(pins.map(({ slots }) => slots))].map((slots) => [slots, slotsOf(slots)]))
   return {
     analysis: mapPins(analysis, (pin) => ({ ...pin, slots: unfolded.get(pin.slots) ?? slotsOf(pin.slots) })),

@@ -1,5 +1,10 @@
-// The statement analyzer, which finds the tenants whose rows an SQL statement can reach. The proxy routes by it, and
-// `meridian postgres inspect` predicts by it which statements would be refused. Only Meridian's own packages use it.
+// The statement analyzer, which finds the tenants whose rows an SQL statement can reach. The proxy routes by it, and `meridian
+// postgres inspect` predicts by it which statements would be refused. Only Meridian's own packages use it.
+//
+// The proxy reads a database's schema with `CATALOG_SQL`, and gives the result of `parseCatalog` to an `Analyzer`. For each
+// statement, that returns a `StatementAnalysis`, and `namedBy` reads the tenants from the statement's literals and parameters.
+// If these name none, `Probing` finds them with small queries. `partsOf` splits an analysis into its write and its wider read.
+// The other exports recognize certain texts without a parse, or name what each database has for itself (`PerDatabase`).
 
 /** @internal */
 export { Analyzer, MAY_NEED_HOME } from './analyzer.ts'

@@ -23,9 +23,9 @@ import type { Known, Values } from './probe-sql.ts'
 import { comparedValues, namedBy } from './values.ts'
 import type { Bound } from './values.ts'
 
-/** The limits for the round trips of one statement, for those of them that go to other regions, and for its keys. */
+/** The limits for the round trips of one statement, for those of them that go to other regions, and for its look-ups. */
 const [ROUNDS_MAX, REMOTE_ROUNDS_MAX, LOOK_UPS_MAX] = [24, 3, 1_000]
-/** After it has handled values of this size, the search takes all further ones as unknown, so that it holds up no other session. */
+/** Once the search has handled this many characters of values, it takes further ones as unknown, so as not to block the proxy. */
 const CHARS_MAX = 1024 * 1024
 
 /** The single value that each query has returned. It is undefined if the query has failed or returned no row. */
@@ -39,7 +39,7 @@ export interface ProbedDatabases {
   readonly askOthers: ((queriesFor: (ranges: readonly KeyRange[]) => string[]) => Promise<Results[]>) | undefined
   /** Whether the database that is to run the statement owns all these tenants. */
   readonly areHere: (tenants: readonly string[]) => boolean
-  /** Whether these tenants have one owner, to which the statement can go. */
+  /** Whether these tenants have one owner, and the statement may still go there. For no tenants: whether it may move at all. */
   readonly canGoTo: (tenants: readonly string[]) => boolean
 }
 
@@ -48,7 +48,7 @@ interface Query {
   readonly target: PlannedColumn
   readonly use: PlannedUse
   readonly condition: string
-  /** No other database has rows that matter. */
+  /** Only this database need be asked, because every database has the whole table, or this one owns all the use's tenants. */
   readonly isLocal: boolean
 }
 
@@ -56,11 +56,15 @@ const idOf = ({ use, column }: PlannedColumn): string => `${use} ${column}`
 
 const sqlOf = ({ use, target, condition }: Query): string => valuesSql(use, target.column, condition)
 
+/** Returns the single conditions of a filter, without the ANDs and ORs that combine them. */
 const leavesOf = (filter: Filter): Filter[] => ('parts' in filter ? filter.parts.flatMap(leavesOf) : [filter])
 
-/** The search for the tenants of one execution of a statement. */
+/**
+ * The search for the tenants of one execution of a statement. The code that writes a probe's SQL asks it for the values that
+ * are known so far, through the three methods of `Known`: `comparedIn`, `joinedFrom` and `mayBeNull`.
+ */
 export class Probing implements Known {
-  /** The result depends on other columns than tenant columns, so a commit in this database can make it incomplete. */
+  /** A probe has read a column other than a tenant column, so a commit in this database can make the result incomplete. */
   hasFollowedJoins = false
   /** The result may lack tenants. It only chooses the database in which the statement is probed again. */
   isOnlyRoute = false
@@ -74,6 +78,7 @@ export class Probing implements Known {
   readonly #values = new Map<string, Values>()
   /** The condition of the last probe of each column. */
   readonly #asked = new Map<string, string>()
+  /** The values that each probe has found, by its SQL for this database. `isUnchanged` runs these queries again. */
   readonly #localResults = new Map<string, Values>()
 
   /** The value of each comparison with `now()`. */
@@ -132,14 +137,17 @@ export class Probing implements Known {
     return next
   }
 
+  /** The values with which a column is compared. `fromNow` marks a comparison with `now()` plus or minus an interval. */
   comparedIn(comparison: Comparison): Values {
     return comparison.fromNow === undefined ? this.#givenIn(comparison) : this.#times?.get(comparison)
   }
 
+  /** The values of the comparison's own literals and parameters. */
   #givenIn(comparison: Comparison): Values {
     return this.#withinLimit(() => comparedValues(comparison, this.#analyzed.literals, this.#parameters))
   }
 
+  /** The values that a join can take from the column `source` of another use. */
   joinedFrom(source: PlannedColumn): Values {
     return this.#withinLimit(() => this.#valuesOf(source))
   }
@@ -190,6 +198,8 @@ export class Probing implements Known {
   /** Notes the tenants that the statement names itself, or by the keys of rows that this database has. */
   async #readPins(): Promise<void> {
     const { analysis, literals } = this.#analyzed
+    // `namedBy` reads pins only from an analysis that does not reach all tenants. So each use's pins are passed as a `keyed`
+    // one.
     const named = this.#uses.map(
       ({ pins }) => pins && namedBy({ analysis: { ...analysis, reach: 'keyed', pins }, literals }, this.#parameters),
     )
@@ -241,7 +251,9 @@ export class Probing implements Known {
     // Rows whose tenant column is NULL are global, and are routed as rows of the lowest tenant, `homeTenant`.
     if (filter.kind === 'is') return tenant && filter.value === 'null' ? [homeTenant(tenant.type)] : undefined
     const values = filter.kind === 'join' ? this.joinedFrom(filter.source) : this.comparedIn(filter)
+    // `ofColumn` and `ofValue` are calls of `upper` or `lower` on either side, with which the value is not the tenant itself.
     const isEquality = filter.kind === 'join' || (filter.operator === '=' && !filter.ofColumn && !filter.ofValue)
+    // A condition on any column that has no possible value matches no row, and so no tenant.
     return values?.length === 0 || (tenant && isEquality) ? values : undefined
   }
 
@@ -252,14 +264,18 @@ export class Probing implements Known {
     // `wanted` grows during the loop: a column's probe needs the values of the columns that its table is joined to.
     for (const [id, target] of wanted) {
       const use = this.#uses[target.use]
+      // No query can find the rows that the statement has yet to insert.
       if (use === undefined || use.isInserted) continue
       const { tenant, filter } = use
       const source = tenant && { use: target.use, column: tenant.column }
       const isLocal = source === undefined || this.#isHere(source)
+      // The use's tenants are known to be here, so only its other columns are worth a probe.
       if (isLocal && target.column === tenant?.column) continue
       for (const each of leavesOf(filter)) if (each.kind === 'join') wanted.set(idOf(each.source), each.source)
+      // A local probe of a tenant table is limited to the tenants that are known for its use.
       const ownTenants: Filter[] = tenant && source && isLocal ? [{ kind: 'join', ...tenant, source }] : []
       const condition = String(conditionOf({ kind: 'and', parts: [filter, ...ownTenants] }, use, this))
+      // A condition of `true` narrows nothing.
       if (condition !== 'true' && condition !== this.#asked.get(id)) queries.push({ target, use, condition, isLocal })
     }
     return queries

@@ -2,8 +2,12 @@
 
 export interface SqlToken {
   /**
-   * `name`: in lower case, with its dots and without quotes. `opaque`: a string with backslash escapes. `comment`: the
-   * inside of a comment.
+   * - `name`: a keyword or identifier, in lower case, with its dots and without quotes.
+   * - `string`: the value of a string literal.
+   * - `opaque`: a string with backslash escapes, which are not decoded, so `text` is not its value.
+   * - `parameter`: the number of `$1` and the like.
+   * - `sign`: any other single character, such as punctuation or a part of an operator.
+   * - `comment`: the inside of a comment.
    */
   readonly kind: 'name' | 'string' | 'opaque' | 'number' | 'parameter' | 'sign' | 'comment'
   readonly text: string
@@ -29,6 +33,7 @@ export function* sqlTokens(sql: string, backslashes: boolean, withComments = fal
     pattern.lastIndex = at
     return pattern.test(sql) ? sql.slice(at, (at = pattern.lastIndex)) : undefined
   }
+  // Reads from the quote at `at` to the closing one. A doubled quote stands for one quote.
   const quoted = (escapes: boolean): string => {
     const quote = sql.charAt(at)
     const start = ++at
@@ -41,6 +46,7 @@ export function* sqlTokens(sql: string, backslashes: boolean, withComments = fal
     return { kind: escapes && text.includes('\\') ? 'opaque' : 'string', text }
   }
   const namePart = (): string | undefined => (sql[at] === '"' ? quoted(false) : take(WORD))
+  // In PostgreSQL, block comments can be nested.
   const skipComment = (): void => {
     let depth = 0
     do {
@@ -67,6 +73,7 @@ export function* sqlTokens(sql: string, backslashes: boolean, withComments = fal
     } else if (sql[at] === "'") yield string(backslashes)
     else if ((text = namePart()) !== undefined) {
       while (take(DOT) !== undefined) text += `.${namePart() ?? ''}`
+      // In `E'...'`, backslashes always escape.
       if ((text === 'e' || text === 'E') && sql[at] === "'") yield string(true)
       else yield { kind: 'name', text: text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase()) }
     } else if ((text = take(NUMBER)) !== undefined) yield { kind: 'number', text }

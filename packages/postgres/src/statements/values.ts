@@ -33,7 +33,10 @@ export interface Named {
 /** A decoded value: null for SQL's NULL, and undefined if it cannot be decoded. */
 type Value = string | null | undefined
 
-/** OIDs of types, and of their arrays. */
+/**
+ * For each type of tenant ids, the OIDs of the PostgreSQL types that can hold it (such as int8, int2 and int4), and of their
+ * arrays.
+ */
 const OIDS: Record<KeyType, readonly number[]> = {
   bigint: [20, 21, 23, 1005, 1007, 1016],
   uuid: [2950, 2951],
@@ -51,6 +54,7 @@ const TIME_OIDS: readonly number[] = [1184, 1186]
 /** Matches a time with its offset, which means the same under all settings. */
 const EXACT_TIME = /^\d{4}-\d\d-\d\d[ T]\d\d:[\d:.]+(?:Z|[+-][\d:]+)$/
 const UUID_BYTES = 16
+/** A binary array begins with five int32: its dimensions, flags, element type, length and lower bound. */
 const ARRAY_HEAD_BYTES = 20
 
 const textOf = (bytes: Buffer): Value => (isUtf8(bytes) ? bytes.toString() : undefined)
@@ -110,6 +114,7 @@ function parameterValues(
   if (value === null) return [null]
   if (needsOwnType === true && (UNTYPED.has(oid) ? isRepeated : !OIDS[type].includes(oid))) return [undefined]
   const isText = OIDS.text.includes(oid)
+  // A parameter can be read if it is text, untyped, or of the tenant's type. A `numeric` can be read only in text format.
   const hasMatchingType =
     isText || UNTYPED.has(oid) || OIDS[type].includes(oid) || (oid === NUMERIC && type === 'bigint' && !isBinary)
   if (!hasMatchingType) return [undefined]
@@ -129,6 +134,7 @@ function slotValues(
   return slot.isArray ? textArray(literals[slot.literal]) : [literals[slot.literal]]
 }
 
+/** Returns the text of a timestamp or interval. A parameter must be in text format, and certainly have one of these types. */
 function timeValue(slot: Slot, literals: AnalyzedText['literals'], parameters: readonly Bound[]): Value {
   if ('literal' in slot) return literals[slot.literal]
   const { value, isBinary, type = -1 } = parameters[slot.parameter - 1] ?? {}
@@ -160,6 +166,7 @@ export function comparedValues(
   return values.every(isCertain) ? values : undefined
 }
 
+/** Whether the text is a valid tenant id of this type. */
 function isValue(type: KeyType, text: string): boolean {
   try {
     keyOfTenant(type, text)
@@ -169,7 +176,10 @@ function isValue(type: KeyType, text: string): boolean {
   }
 }
 
-/** Returns the queries that give the values of a pin's settings. A query gives no row if the pin does not hold in the session. */
+/**
+ * Returns the queries that read the settings in which a pin finds its tenants, as for `current_setting('app.tenant')`. The
+ * setting's name is fixed, or is in the pin's slots. A query gives no row unless the pin's `condition` holds in the session.
+ */
 export function settingQueries({ setting, slots }: Pin, literals: AnalyzedText['literals']): string[] {
   if (setting === undefined) return []
   const names =
@@ -217,6 +227,8 @@ export function namedBy(
         if (value === null && !isInserted) continue
         if (key === undefined && typeof value === 'string' && tenants.has(value)) continue
         if (typeof value !== 'string' || !isValue(type, value)) return undefined
+        // `key` is set if the value is a unique key. `key.sql` is its look-up up to the value, and `ofValue` is `upper` or
+        // `lower` if the statement applies that to the value.
         if (key === undefined) tenants.add(value)
         else if (key.ofValue) lookUps.add(`${key.sql}pg_catalog.${key.ofValue}(${quoteText(value)}::${type})`)
         else lookUps.add(`${key.sql}${quoteText(value)}::${type}`)

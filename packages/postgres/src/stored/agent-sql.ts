@@ -30,8 +30,22 @@ import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
 // replication to and from other regions. `meridian postgres install` runs the script, also to upgrade a live database.
 
 /**
- * The agent's tables and functions. The script is idempotent. Its last line appends the scripts of the imported files, each of
- * which explains its own part. `state.ts` has the types of the JSON documents in these tables.
+ * The agent's tables and functions. The script is idempotent.
+ *
+ * It first locks the tables that apply workers write too: `signal` and `mark` have the heartbeats between databases, `copy` has
+ * the state of each replicated range of tenants, and `lost` is created below.
+ *
+ * In `meridian.agent`, `node` is the id of this database's node. `node_epoch` numbers the agent's last registration with its
+ * region, `attempt` identifies an unfinished one, and `probed_at` is the time of its last test write.
+ *
+ * In `meridian.lost`, `shard` is the range of tenants. A range's generation rises with each new owner, so `generation` and
+ * `superseded_by` identify the failover that lost the transaction.
+ *
+ * A standby name with `meridian_` in `synchronous_standby_names` is a subscription of another region.
+ *
+ * The last line appends the scripts of the other features, such as row filters, schema changes, roles and unique values.
+ *
+ * @param type the type of the tenant ids
  */
 export const agentSql = (type: KeyType): string => `
 -- Lock these tables first and together. Otherwise an agent or an apply worker could hold one while it waits for another.

@@ -20,7 +20,10 @@ import type { Before } from './enter.ts'
 export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
   sequences.map(([name, next]) => `alter sequence ${name} restart with ${BigInt(next)}`).join(';')
 
-/** Returns each sequence's furthest next value in any database, from the catalogs at the start of the transaction. */
+/**
+ * Returns, by name, each sequence's floor: its furthest next value in any database, which is the highest, or the lowest if it
+ * counts down. `Before` is what one database's catalog said at the start of the transaction.
+ */
 export function sequenceFloorsOf(all: readonly Before[]): Record<string, string> {
   const floors: Record<string, string> = {}
   const readings = all.flatMap(({ sequences }) => Object.values(sequences)).filter((each) => each !== undefined)
@@ -31,7 +34,10 @@ export function sequenceFloorsOf(all: readonly Before[]): Record<string, string>
 
 type Altered = Record<'oid' | 'name' | 'next' | 'step' | 'min' | 'max', string> & { cycles: boolean }
 
-/** Reads the sequences that this transaction has altered or restarted. They are recognized by the lock of ALTER SEQUENCE. */
+/**
+ * Reads the application's sequences that this transaction has altered or restarted. They are recognized by the lock of ALTER
+ * SEQUENCE. `meridian.next_of` gives a sequence's next value without using it up.
+ */
 const readAltered = (db: Database): Promise<Altered[]> =>
   rows(
     db,
@@ -65,11 +71,13 @@ export async function returnSequences(db: Database, before: Before, offset: numb
     const old = before.sequences[oid]
     if (old === undefined) return []
     const [own, step, next] = [BigInt(old[0]), BigInt(old[1]), BigInt(now.next)]
-    // Find the first value at or beyond both the old and the present next value that has this database's remainder. If the
-    // sequence was not interleaved, or has a new increment, any value will do.
+    // Find the first value at or beyond both the old and the present next value that has this database's remainder. An
+    // interleaved sequence has an increment that is a multiple of `SEQUENCE_STEP` (16). If this one was not interleaved, or has
+    // a new increment, any value will do, so the stride is 1 or -1.
     const stride = step % SEQUENCE_STEP === 0n && now.step === old[1] ? step : directionOf(step)
     const ownValueFrom = (floor: bigint): bigint => floor + modulo(own - floor, stride)
     const ahead = ownValueFrom(furthest(step, [own, next]))
+    // If that value is out of bounds, a sequence with CYCLE starts again from its other end.
     const wraps = now.cycles && (ahead < BigInt(now.min) || ahead > BigInt(now.max))
     const wanted = wraps ? ownValueFrom(BigInt(step < 0n ? now.max : now.min)) : ahead
     return wanted === next ? [] : [[name, String(wanted)] as const]
@@ -83,6 +91,7 @@ export async function returnSequences(db: Database, before: Before, offset: numb
     const floor = before.sequenceFloors?.[before.sequences[oid]?.[2] ?? '']
     return floor === undefined ? [] : [[oid, BigInt(floor)] as const]
   })
+  // Interleave all sequences except those with the same increment, which keep their offsets. Each continues beyond its floor.
   await interleave(db, offset, withSameIncrement.map(Number), new Map(floors))
   return changed.length > 0
 }

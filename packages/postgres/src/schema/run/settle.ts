@@ -59,7 +59,7 @@ export interface Decision extends QualifiedName {
 
 /**
  * SQL for the tables that this transaction has locked in a mode that meets the condition `modes`. A partition counts as its
- * root.
+ * root. OIDs up to 16383 belong to the system catalogs.
  */
 export const lockedSql = (
   modes: string,
@@ -76,7 +76,7 @@ export const OWN_SETTINGS: string = Object.entries({ ...SESSION_SETTINGS, lock_t
 
 /**
  * SQL that removes a table's fence and its publication entries, which depend on its tenant column. {@link settle} restores
- * them.
+ * them. The triggers that fill a child's tenant column stay: they run `follow_parent`, or a numbered copy of it.
  */
 export const unfenceSql = (table: string): string =>
   `do ${quoteText(`
@@ -97,9 +97,11 @@ const refusal = (table: QualifiedName, message: string): MeridianError =>
 
 /** What {@link settle} has found out and done in one database. */
 export interface Settled {
+  /** What the schema `meridian` records after settling, such as the replicated tables and the type of the tenant ids. */
   readonly installation: Installation
   /** The statements that were run. They name no OID, so other databases can reuse them. */
   readonly statements: readonly string[]
+  /** The transaction has altered or restarted a sequence, so each database must compute where its own continues. */
   readonly altersSequences: boolean
 }
 
@@ -128,10 +130,12 @@ export async function settle(
     await db.query(sql)
   }
   await db.query(beginSql(before, decisions))
+  // This table lists the children. It exists only once the database has had one.
   if (await value(db, `select to_regclass('meridian.child_table')`))
     await run(`${FORGET_CHILDREN}; ${COMPILE_CHILDREN}`)
   const installation = await readInstallation(db)
   const { keyType } = installation
+  // Each child's foreign key column (`via`) comes from a new decision, or else from what the database has recorded.
   const tenantTables = await withInstalledVia(
     db,
     installation.tables.map((table) => {
@@ -143,8 +147,10 @@ export async function settle(
   const gainsTombstones =
     !installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables }))
   if (gainsTombstones) await run(listSql({ ...TOMBSTONES, kind: 'global' }))
+  // `wasOn`: claims are switched on, or have been.
   const gainsClaims = gainsTombstones && (await readClaimSettings(db))?.wasOn === true
   if (gainsClaims) await run(listSql({ ...CLAIMS, kind: 'global' }))
+  // Every fenced table has the trigger that refuses TRUNCATE, so that trigger shows whether the fence is present.
   const redefined = await rows<ShardedTable & { isFenced: boolean }>(
     db,
     `select nspname as schema, relname as name, tenant_column as column,
@@ -157,6 +163,8 @@ export async function settle(
   if (children.length > 0) await fillChildren(db, tenantTables, children, run)
   if (tables.length > 0) await ensureReplicaIdentity(db, keyType, tables, run)
   for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
+  // A migration writes no claims. So add the missing claim triggers, and have the values in the written tables claimed
+  // afterwards.
   if (installation.hasClaims || gainsClaims)
     await run(migrateClaimsSql(lockedSql(`in ('RowExclusiveLock', 'AccessExclusiveLock')`)))
   const altersSequences = await returnSequences(db, before, offset)
@@ -186,6 +194,7 @@ export async function settleLike<T>(
   const [, found] = await together([
     db.query([beginSql(before, decisions), ...first.statements].join(';\n')),
     read(),
+    // `interleaveOnly` is the shortcut that only gives new sequences this database's offset.
     (first.altersSequences ? returnSequences : interleaveOnly)(db, before, offset),
     republish(db, before, first.installation),
     assertSettled(db, before),
@@ -193,7 +202,10 @@ export async function settleLike<T>(
   return found
 }
 
-/** A new, attached or detached table that has no kind, or a new partition of a replicated table that has no fence. */
+/**
+ * A query for a new, attached or detached table that has no kind, or a new partition of a replicated table that has no fence.
+ * `$1` has an array for each table that existed before the transaction, by OID, whose element 2 says if it was a partition.
+ */
 const UNSETTLED = `select nspname as schema, relname as name from pg_class c join pg_namespace n on n.oid = relnamespace
   where relkind in ('r', 'p') and relispartition::text is distinct from $1::jsonb -> c.oid::text ->> 2 and ${OF_APPLICATION}
     and case when relispartition
@@ -218,10 +230,17 @@ async function together<T extends readonly Promise<unknown>[] | []>(
   return Promise.all(all)
 }
 
+/**
+ * SQL for step 1 of {@link settle}. `ASSERT_TOMBSTONES` fails if the migration has renamed a table or key column whose name is
+ * stored in a tombstone.
+ */
 const beginSql = (before: Before, decisions: readonly Decision[]): string =>
   [OWN_SETTINGS, ASSERT_TOMBSTONES, relistSql(before), ...decisions.map(listSql), enableTriggersSql(before)].join(';')
 
-/** SQL that updates Meridian's lists for tables that were dropped, became partitions, or had their tenant column renamed. */
+/**
+ * SQL that updates Meridian's lists for tables that were dropped, became partitions, or had their tenant column renamed.
+ * `tenants` has the attribute number of each table's tenant column, which a rename does not change.
+ */
 const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
   delete from meridian.listed_table where (select relispartition from pg_class where oid = relation);
   delete from meridian.local_table where (select not relispartition from pg_class where oid = relation) is not true;
@@ -230,7 +249,10 @@ const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
   where attrelid = relation and attnum = (${quoteText(JSON.stringify(tenants))}::jsonb ->> attrelid::text)::int
     and not attisdropped and attname <> tenant_column`
 
-/** A child that has lost both its fence and its parent is fenced again as a plain tenant table. */
+/**
+ * SQL that stops treating a table as a child if it has neither its fence nor a foreign key to a tenant table on its `via`
+ * column any more. It is then fenced again as a plain tenant table.
+ */
 const FORGET_CHILDREN = `delete from meridian.child_table c
   where not exists (select from pg_trigger where tgrelid = c.relation and tgname = '${TRUNCATE_TRIGGER}')
     and not exists (select from ${recordedColumn('via')} v join pg_constraint on conrelid = c.relation and v.attnum = any(conkey)
@@ -250,6 +272,7 @@ function listSql({ kind, column, ...table }: Omit<Decision, 'why'>): string {
 
 /**
  * SQL that restores the modes of Meridian's triggers, which a migration's `DISABLE` or `ENABLE TRIGGER ALL` may have changed.
+ * `replicaTriggers` has the OIDs of those that were `ENABLE REPLICA` before the transaction.
  */
 const enableTriggersSql = ({ replicaTriggers }: Before): string => `do $$
 declare
@@ -262,6 +285,7 @@ begin
   loop execute statement; end loop;
 end $$`
 
+/** CONCURRENTLY is not allowed inside a transaction, and these statements run in the migration's. */
 const withoutConcurrently = (sql: string): string => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')
 
 /** Adds and fills the tenant column of new child tables, as `meridian postgres install` does, but inside this transaction. */
@@ -271,10 +295,13 @@ async function fillChildren(
   children: readonly QualifiedName[],
   run: (sql: string) => Promise<void>,
 ): Promise<void> {
+  // Create Meridian's tables and functions for children, if they are missing.
   await run(CHILD_SQL)
+  // The step that fills the column sets `session_replication_role`, which must not last for the rest of the transaction.
   for (const { table, steps } of await childPlans(db, await withAncestors(db, all, children)))
     if (children.some((each) => isSame(each, table)))
       for (const { sql } of steps) await run(`${withoutConcurrently(sql)}; set local session_replication_role = origin`)
+  // Meridian's new objects get their privileges, and the triggers that keep other roles from writing its tables.
   await run(PRIVILEGES_SQL + TABLE_GUARDS_SQL)
 }
 
@@ -307,6 +334,7 @@ async function ensureReplicaIdentity(
   const relations = await readRelations(db, tables)
   for (const table of tables) {
     const found = table.column === NO_TENANT ? findReplicatedTable(relations, table) : findSharded(relations, table)
+    // A result with a `severity` is not the table, but the reason why it cannot be replicated.
     if ('severity' in found) {
       const columns = relations.find((each) => isSame(each, table))?.columns ?? []
       const isLost = found.code === 'tenant-column' && !columns.some(({ name }) => name === table.column)
@@ -352,6 +380,8 @@ async function republish(db: Database, { untouched }: Before, installation: Inst
     db.query(announceSql(`not exists (select from ${OUTDATED})`)),
   ])
   if (outdated.length === 0) return
+  // `meridian.publish` gives a publication the present tables. Their row filters are rebuilt from `keys`, the ranges of tenants
+  // that the publication sends.
   const published = outdated.map(({ name, keys }) => {
     const conditions = keys === null ? 'null' : quoteText(JSON.stringify(conditionsOf(installation, keys)))
     return `select meridian.publish(${quoteText(name)}, ${conditions});`

@@ -25,14 +25,16 @@ export interface Adoption {
   /** Who creates roles and databases, and runs the fixes that the agent may not. Default: the agent's role. */
   readonly admin?: Login | undefined
   /**
-   * The entries of `addresses` that are in service already, each with its own administrator if one is known. The first is
-   * the source. The login `admin` is not sent to them, and Meridian is not installed in them again.
+   * The entries of `addresses` that Meridian manages already, as when a further region joins. Each maps to its own
+   * administrator, if one is known. The first is the source. The login `admin` is not sent to them, and Meridian is not
+   * installed in them again.
    */
   readonly serving?: ReadonlyMap<DatabaseAddress, Login | undefined>
-  /** The passwords, or SCRAM secrets, of roles whose secret the source does not show. */
+  /** By role name, the passwords or SCRAM secrets for the copies of roles whose password cannot be read in the source. */
   readonly secrets?: ReadonlyMap<string, string>
   /**
-   * Roles that are not copied: the agents of other node pools (groups of databases), which are created when their database joins.
+   * Roles that are not copied from the source. They belong to the agents of other groups of databases (node pools), and each is
+   * created when its own database joins.
    */
   readonly foreignRoles?: readonly string[]
   /** The databases are throwaway copies, so the fixes that need a person's decision run too. */
@@ -48,7 +50,10 @@ export interface Adoption {
   readonly signal: AbortSignal
 }
 
-/** A problem that `check` has found, and that `adopt` cannot fix, or a setting to change in the restart that such a problem needs. */
+/**
+ * A problem that `meridian postgres check` has found, and that `adopt` cannot fix. If its fix needs a restart of the server,
+ * the advised settings that need one too are also obstacles, so that one restart is enough.
+ */
 export type Obstacle = Finding & { readonly database: string }
 
 /** The database of one region, as it is now. */
@@ -58,7 +63,7 @@ export interface Member {
   readonly admin: DatabaseAddress
   /** The administrator's connection. While the database is missing, it goes to the database `postgres`. */
   readonly db: Database
-  /** `empty` means that the database exists, but has none of the tenant tables in the tables file. */
+  /** `missing`: the database does not exist. `empty`: it has none of the tables file's tenant tables. `filled`: it has some. */
   readonly state: 'missing' | 'empty' | 'filled'
   /** Whether `db` may run the fixes that need a superuser. */
   readonly isAdministered: boolean
@@ -78,6 +83,7 @@ export class Connections implements Disposable {
 
   async to(address: DatabaseAddress): Promise<Database> {
     const { connecting, signal } = this.#adoption
+    // The server checks each second that the client is still there, so an interrupted command leaves no statement running.
     const db = await connect(address, { ...connecting, clientCheckMs: 1_000 })
     const close = (): void => void db.end().catch(() => {})
     if (signal.aborted) close()
@@ -111,6 +117,7 @@ export async function findMembers(adoption: Adoption, connections: Connections):
   throw new MeridianError('INVALID_ARGUMENT', 'none of these databases has the tables of the file. Name yours first')
 }
 
+/** Connects to a database, or to the database `postgres` of its server if it does not exist yet. */
 async function reach(
   admin: DatabaseAddress,
   { tables }: Tables,
@@ -124,6 +131,7 @@ async function reach(
     if (server === undefined || (await hasDatabase(server, admin.database))) throw error
     return { db: server, state: 'missing' }
   }
+  // A restore of the source's dump holds this advisory lock, and its psql can outlive a killed `adopt`. So wait for it.
   await db.query(`select ${COPY_LOCK}`)
   const isFilled = (await readRelations(db)).some((relation) => tables.some((table) => isSame(table, relation)))
   return { db, state: isFilled ? 'filled' : 'empty' }

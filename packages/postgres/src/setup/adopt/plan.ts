@@ -28,8 +28,8 @@ export interface AdoptionPlan {
   readonly databases: readonly {
     readonly database: string
     /**
-     * A step that may occur once for each table has a `code`: that of the finding that it fixes, or `via` if it adds the
-     * tenant column to a child table.
+     * What `adopt` will do, in order. A step that may occur once for each table has a `code`: that of the finding that it
+     * fixes, or `via` if it adds the tenant column to a child table, one that takes its tenant from a parent row.
      */
     readonly steps: readonly { readonly title: string; readonly sql: readonly string[]; readonly code?: string }[]
     /** Settings that will need a restart of its server. */
@@ -41,7 +41,7 @@ export interface AdoptionPlan {
       readonly names: readonly string[]
       /** The statements that give a standby the new settings. */
       readonly sql: readonly string[]
-      /** The settings that the primary gets only once the user has confirmed that the standbys have them. */
+      /** The settings that the primary gets only once the user has confirmed that its standbys have restarted with them. */
       readonly postponed: readonly string[]
     }
   }[]
@@ -56,7 +56,10 @@ export interface AdoptionPlan {
   readonly claims?: ClaimPlan | undefined
 }
 
-/** Whether a finding depends on the role that has run the check. */
+/**
+ * Whether a finding depends on the role that has run the check. These are about missing privileges, row security, functions
+ * that the role cannot call, and passwords in the server's log.
+ */
 const isOfRole = ({ code }: Finding): boolean =>
   ['rights', 'row-security', 'function', 'password-logged'].includes(code)
 
@@ -80,6 +83,7 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
   // The source is the first database if some are in service already (`serving`), and otherwise the one with rows.
   const source = filled[serving === undefined ? checked.findIndex(({ hasRows }) => hasRows) : 0] ?? filled[0]
   if (source === undefined) throw new Error('assertion: no database has the tables')
+  // These are the replicated tables. The agent's role needs the rights of their owners.
   const copied = copiedTables(adoption.tables)
   const owners = [...new Set((await readRelations(source.db, copied)).map(({ owner }) => owner))]
   const databases = []
@@ -88,15 +92,19 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     // Undefined if the database has no tables yet. Then only its server's settings can be checked.
     const own = checked[filled.indexOf(member)]
     const rights = own && (await rightsOfAgent(adoption, member, own.findings, connections))
+    // Find out, without changing anything, whether the administrator can make the agent a member of the roles that it needs.
     const { serviceRole, hasServiceRights, obstacles: ofMemberships } = await tryMemberships(adoption, member, source)
     // A managed service gives some rights only through its administrator role (`serviceRole`). The findings about them have no
     // SQL fix, and are dropped if membership in that role will provide the rights.
     const isSettled = ({ subject, fix }: Finding): boolean =>
       hasServiceRights === true && subject === `role ${member.agent.user}` && fix.length === 0
+    // The findings about privileges come from the check as the agent, and all others from the check as the administrator.
     const findings = own
       ? [...(rights ?? []).filter((each) => !isSettled(each)), ...own.findings.filter((each) => !isOfRole(each))]
       : await settingsOf(member)
     const sorted = sortFindings(findings, member, adoption)
+    // These steps are shown without SQL. `preparations` create the missing roles, database and schema. `rights` is undefined if
+    // the agent's privileges could not be checked yet.
     const titles = [
       ...(await preparations(adoption, member, source)).map(({ title }) => title),
       ...(rights === undefined && member.admin.user !== member.agent.user
@@ -127,6 +135,7 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     databases.push({ database: member.name, steps, ...(await restartOf(member, sorted)) })
     obstacles.push(...[...ofMemberships, ...sorted.obstacles].map((each) => ({ database: member.name, ...each })))
   }
+  // The warnings are those of the source, and those about the physical standbys of the other servers.
   const { findings: found = [], keyType, claims } = checked[filled.indexOf(source)] ?? {}
   const findings = found.filter(({ severity }) => severity === 'warning')
   for (const { db, name } of members.filter((each) => each !== source))
@@ -135,6 +144,7 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
   return { source: source.name, databases, obstacles, warnings: findings.length, findings, limits, claims }
 }
 
+/** Describes the restart that the fixes of one member need, and what its physical standbys must get first. */
 async function restartOf(
   { db }: Member,
   { fixes, postponed, byHand }: SortedFindings,

@@ -51,7 +51,7 @@ export interface Checked {
   readonly installed: boolean
   /** Whether a tenant table or a global table has a row. */
   readonly hasRows: boolean
-  /** Undefined if no table can be sharded. */
+  /** The type of the tenant ids: bigint, uuid or text. Undefined if no table can be sharded. */
   readonly keyType: KeyType | undefined
   /** The findings, in the order in which their fixes must run. */
   readonly findings: readonly Finding[]
@@ -60,12 +60,14 @@ export interface Checked {
    * keeps a value unique across regions.
    */
   readonly skippedIndexes?: readonly SkippedIndex[]
+  /** Which unique indexes will have claims once the tables file is installed, and which stay unprotected. */
   readonly claims?: ClaimPlan
 }
 
 interface Inspected extends WithTables, Omit<Checked, 'findings'> {
   /** A text that is equal for two connections to the same database. */
   readonly identity: string | undefined
+  /** Whether a tenant table has a row. */
   readonly hasTenants?: boolean
   /** The database is the application's original one: it takes the writes of all tenants that have no assigned owner yet. */
   readonly isAdopted?: boolean
@@ -76,8 +78,8 @@ interface Inspected extends WithTables, Omit<Checked, 'findings'> {
 
 const NAMES_MAX = 10
 /**
- * Findings that are only warnings in an upgrade. Earlier releases accepted them, and the database's agent (its managing
- * process) does not serve until the upgrade is done.
+ * Findings that are only warnings in an upgrade: a function that depends on the search path, and passwords in the server's log.
+ * Earlier releases accepted them, and the database's agent (its managing process) does not serve until the upgrade is done.
  */
 const PASSED_BY_UPGRADES = ['function-path', 'password-logged']
 
@@ -93,11 +95,14 @@ export async function check(
   trial?: StreamTrial,
   onProgress: OnProgress = () => {},
 ): Promise<{ tables: Tables; databases: Checked[]; streamsTried: boolean }> {
+  // To keep ids unique, each database generates every 16th (`SEQUENCE_STEP`) value of a sequence, from an offset of its own. So
+  // there are offsets for only that many databases.
   if (databases.length > SEQUENCE_STEP)
     throw new MeridianError('INVALID_ARGUMENT', `a keyspace has at most ${SEQUENCE_STEP} databases`)
   let tables = file
   for (const db of databases) {
     if (tables !== undefined) break
+    // Without a file, the list comes from the schema `meridian`, which may be unreadable if another role owns its objects.
     const foreign = await ownerFinding(db)
     if (foreign !== undefined)
       throw new MeridianError('FORBIDDEN', `the ${foreign.subject} ${foreign.message} With --tables, check prints it`)
@@ -110,13 +115,18 @@ export async function check(
   const inspected: Inspected[] = []
   for (const db of databases) inspected.push(await inspect(db, tables, onProgress))
   for (const [at, each] of inspected.entries()) each.findings.push(...differences(each, inspected, at))
+  // Compare the other definitions and settings with those of the first database. A database without a `keyType` has no usable
+  // tenant table, and is refused already.
   if (inspected.every(({ keyType }) => keyType !== undefined))
     await addDefinitionFindings(inspected, tables, trial?.addresses)
+  // Find rows that a database has but does not own, logins that could not follow a tenant to another database, logins whose
+  // changes Meridian does not copy, and sequences that can generate the same value in two databases.
   await addJoiningFindings(inspected)
   await addLoginFindings(inspected.filter(({ keyType }) => keyType !== undefined))
   for (const { db, keyType, findings } of inspected)
     if (keyType !== undefined) findings.push(...(await skippedRoleFindings(db, inspected.length === 1)))
   await addSequenceFindings(inspected, tables, onProgress)
+  // An address may name several servers. Former primaries among them may still have replication slots of Meridian.
   for (const [at, { db, findings }] of inspected.entries()) {
     const address = trial?.addresses[at]
     if (address !== undefined) findings.push(...(await leftoverSlotFindings(db, address)))
@@ -160,6 +170,8 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   const [installation, relations] = [await findInstallation(db), await readRelations(db)]
   const role = (await value<string>(db, 'select current_user')) ?? ''
   const sharded: Sharded[] = []
+  // Each result is a usable table, or a finding (with a `severity`) that says why not. `withInstalledVia` adds what the
+  // database has recorded of child tables, which take their tenant from a parent row.
   for (const table of await findTenantTables(db, relations, await withInstalledVia(db, file.tables))) {
     if ('severity' in table) {
       findings.push(table)
@@ -187,11 +199,14 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   const unique = await checkUniqueIndexes(db, sharded, file, installation !== undefined)
   findings.push(
     ...unique.findings,
+    // These find tables that an extension partitions by itself, the user's own logical replication, CHECK constraints that are
+    // not immutable, and backup roles whose pg_dump would fail.
     ...(await extensionFindings(db, file.keyspace, copied)),
     ...(await replicationFindings(db, copied)),
     ...(await mutableFindings(db, copied)),
     ...(await dumpFindings(db, copied)),
     ...(await foreignKeyFindings(db, relations, file, sharded, onProgress)),
+    // These find logins that can reach the agent's privileges or tables, and objects that replication does not cover.
     ...(await exposureFindings(
       db,
       copied.flatMap(({ owner, owned }) => (owned ? [owner] : [])),
@@ -201,11 +216,14 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     ...(installation === undefined
       ? []
       : [
+          // These find differences from what was installed, rows that DDL has brought in and that standbys therefore lack, and
+          // a missing guard against DDL in a single region.
           ...installedFindings(installation, file, copied, keyType),
           ...(await uncopiedFindings(db, copied)),
           ...(await ddlGuardFindings(db)),
         ]),
   )
+  // An unclaimed range is one of tenants that have not been assigned an owner yet.
   const isAdopted = installation !== undefined && (await unclaimedRanges(db)).length > 0
   return {
     db,
@@ -284,6 +302,7 @@ function differences(own: Inspected, all: readonly Inspected[], at: number): Fin
         `has the encoding ${own.encoding}, and the first one ${encoding}. A character that one of them lacks stops its stream.`,
       ),
     )
+  // Before its installation, a database may have tenants' rows only if no installed or earlier database has any.
   const other = all.findIndex((each, index) => each.hasTenants && (each.installed || index < at))
   if (own.hasTenants && !own.installed && other >= 0) {
     const message = `has rows, and so has database ${other + 1}. Only one can be adopted: empty the sharded tables of the others.`

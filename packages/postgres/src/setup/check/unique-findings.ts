@@ -42,7 +42,7 @@ export interface ClaimPlan {
 }
 
 interface UniqueIndex extends Omit<ClaimedIndex, 'index'> {
-  /** As `postgres claims` shows it. */
+  /** The name as `meridian postgres claims` shows it: quoted where needed, and with its schema unless that is `public`. */
   readonly name: string
   /** The name without schema and quotes. */
   readonly bareName: string
@@ -53,7 +53,7 @@ interface UniqueIndex extends Omit<ClaimedIndex, 'index'> {
   readonly isDeferrable: boolean
   /** Why this kind of index gets no claims, such as that it includes the tenant column. Null for an index that needs them. */
   readonly skipped: SkipCause | null
-  /** Why its values cannot be claimed. */
+  /** Why the index cannot get claims although it needs them, or null. */
   readonly obstacle: string | null
 }
 
@@ -82,13 +82,16 @@ export async function checkUniqueIndexes(
     tables.map(quoteTable),
     tables.map(({ tenant }) => tenant.name),
   ])
+  // `choices` are the indexes that the tables file exempts from claims, or includes although they are exempt by default.
   const [claimedNow, choices] = [await claimedIndexNames(db), await choicesOf(db, file)]
+  // A new keyspace starts with claims on. An installed database has no settings if claims were never switched on or off.
   const stored = isInstalled ? await readClaimSettings(db) : CLAIMS_ON
   const settings = stored && withChoices(stored, choices)
   // Claims need a home, which exists only if there are global rows: in a global table, or with NULL as their tenant.
   // `hasGlobalRows` decides this at the installation, but needs privileges that the checking role may still lack.
   const hasHome =
     (file.global ?? []).length > 0 || tables.some(({ tenant, via }) => via === undefined && !tenant.notNull)
+  // If a listed table is unusable, its indexes are missing here, so a choice of one of them would be refused wrongly.
   const findings = tables.length === file.tables.length ? choiceFindings(choices, indexes, stored) : []
   const [skipped, unclaimed, claimed]: [SkippedIndex[], SkippedIndex[], ClaimedIndex[]] = [[], [], []]
   for (const index of indexes) {
@@ -96,6 +99,7 @@ export async function checkUniqueIndexes(
     const table = tables[index.position - 1]
     if (table === undefined) continue
     const isClaimedNow = claimedNow.includes(name)
+    // `parent`: the index includes a foreign key to a tenant's row, so rows of different tenants do not conflict in it.
     const cause = index.skipped ?? (!isClaimedNow && (await hasPlannedParent(db, table, index)) ? 'parent' : null)
     if (cause !== null) {
       skipped.push({ index: name, reason: SKIP_REASONS[cause] })
@@ -107,6 +111,7 @@ export async function checkUniqueIndexes(
     const reason = whyUnclaimed(index, settings, hasHome)
     if (reason === undefined) claimed.push({ index: name, writes, isUuidKey })
     else unclaimed.push({ index: name, reason })
+    // A uuid primary key that is exempt by default needs no warning. Any other index gets one until it is actually claimed.
     if (reason === UUID_KEY_REASON) skipped.push({ index: name, reason })
     else if (reason !== undefined || !isClaimedNow) findings.push(unprotectedFinding(table, index, reason === EXEMPT))
   }
@@ -115,12 +120,14 @@ export async function checkUniqueIndexes(
 
 const EXEMPT = 'it is exempt'
 
+/** Returns why an index that needs claims will have none, or undefined if it will be claimed. */
 function whyUnclaimed(
   { name, isUuidKey, obstacle }: UniqueIndex,
   settings: ClaimSettings | undefined,
   hasHome: boolean,
 ): string | undefined {
   if (settings?.exempt.includes(name)) return EXEMPT
+  // If the settings have the list `includedUuidKeys`, primary keys of type uuid are claimed only if they are in it.
   if (isUuidKey && settings?.includedUuidKeys?.includes(name) === false) return UUID_KEY_REASON
   if (settings?.isOn !== true) return 'claims are off'
   return obstacle ?? (hasHome ? undefined : 'the keyspace has no global table')
@@ -156,6 +163,7 @@ function choiceFindings(
 async function hasPlannedParent(db: Database, table: Sharded, { bareName }: UniqueIndex): Promise<boolean> {
   if (table.via?.isPending !== true) return false
   const rule = (await readUniqueRules(db, table)).find(({ name }) => name === bareName)
+  // `equalColumns` are those that must be equal for two rows to conflict in the index.
   return table.via.key.columns.every((name) => rule?.equalColumns.includes(name))
 }
 
@@ -169,6 +177,7 @@ function unprotectedFinding({ tenant }: Sharded, index: UniqueIndex, isExempt: b
   const claims = isExclusion ? '' : claimsClause(index.obstacle, isExempt)
   const message = `lacks ${lack}, so it holds only within a region${claims}. If two regions write ${what}, ${effect}.`
   const found = warning('unique-across-tenants', formatTable(index.table), `${index.bareName} ${message}`)
+  // The second form lacks the index's name, so that a report can group similar findings.
   return inGeneral(found, `has a constraint or an index that ${message}`, index.bareName)
 }
 

@@ -6,13 +6,14 @@ import type { TableKind } from './table-kinds.ts'
 // over the regions. The user edits it, and passes it to `meridian postgres adopt`, which asks about any REVIEW comment that
 // is left.
 
+/** For each kind of table: the kind, its key in the file, and the comment above that section. */
 const SECTIONS = [
   ['tenant', 'tables', 'Rows move with their tenant. With "via", the column is added, and filled from the parent.'],
   ['global', 'global', 'One region writes them, and every region has a copy.'],
   ['local', 'local', 'Never copied: each region has its own rows.'],
   ['shared', 'shared', 'The same in every region, but not streamed.'],
 ] as const
-/** Comments begin in one column, unless an entry is longer. */
+/** The comments of a section are aligned behind its longest entry. Entries longer than this do not count. */
 const ENTRY_CHARS_MAX = 56
 
 /** The tables file, with the reason for each table in a comment. */
@@ -22,6 +23,8 @@ export function tablesFileText({ keyspace, tenant, column, tables, randomKeys }:
       .filter((table) => table.kind === kind)
       .map((table) => [table, entryOf(table, column)] as const)
     const width = Math.max(0, ...entries.map(([, { length }]) => length).filter((length) => length <= ENTRY_CHARS_MAX))
+    // A `doubt` is something that the catalog cannot show, and a person should decide. A `problem` says why the table's
+    // definition must change before it can have this kind.
     const lines = entries.flatMap(([{ reason, doubt, problem }, entry]) => [
       `  - ${entry.padEnd(width)} ${comment(reason)}`,
       ...(doubt === undefined ? [] : [`    ${comment(`REVIEW: ${doubt}`)}`]),
@@ -52,6 +55,12 @@ export function tablesFileText({ keyspace, tenant, column, tables, randomKeys }:
   ].join('\n')
 }
 
+/**
+ * Writes a table or index as its plain name if that says everything, and otherwise as a YAML mapping. `via` is the foreign key
+ * column through which a table takes its tenant from a parent row.
+ *
+ * @param usual the file's default tenant column
+ */
 function entryOf(table: Pick<TableKind, 'schema' | 'name' | 'column' | 'via'>, usual: string): string {
   const { schema, name, column = usual, via } = table
   if (column === usual && via === undefined && !`${schema}${name}`.includes('.')) return scalar(formatTable(table))

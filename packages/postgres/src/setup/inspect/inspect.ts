@@ -15,11 +15,12 @@ import type { Candidate } from './tenant.ts'
 // region has its own rows) or shared (filled alike everywhere by the user). The keyspace is Meridian's name for the sharded
 // database.
 
-/** A tables file with its reasons. */
+/** A proposed tables file, with the reason for each table's kind. */
 export interface Inspection {
   readonly keyspace: string
-  /** The tenants' table, or else the tenant column. */
+  /** The name of the table with one row for each tenant or, if there is none, of the tenant column. */
   readonly tenant: string
+  /** The usual name of the tenant column. A table may have another. */
   readonly column: string
   readonly tables: readonly TableKind[]
   /**
@@ -31,13 +32,16 @@ export interface Inspection {
 
 const KEYSPACE_CHARS_MAX = 30
 
-/** Proposes values for `--tenant`, from the catalog alone. `isClear` is true if the first candidate is far ahead. */
+/**
+ * Proposes tables or columns for the option `--tenant`, which says what a tenant is. It reads only the catalog. `isClear` is
+ * true if the first candidate fits far better than the others.
+ */
 export async function proposeTenants(db: Database): Promise<{ candidates: Candidate[]; isClear: boolean }> {
   return tenantCandidates(await readSchemaGraph(db))
 }
 
 /**
- * Gives every table a kind. Besides the catalog, it reads only some values of the primary keys of text.
+ * Gives every table a kind. Besides the catalog, it reads only a sample of each text primary key, to see if it is random.
  *
  * @param name the name of the tenants' table or of the tenant column
  * @param keyspace default: derived from the database's name

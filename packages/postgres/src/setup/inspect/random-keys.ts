@@ -19,8 +19,9 @@ export interface RandomKey extends QualifiedName {
 
 const SAMPLE_ROWS = 1_000
 /**
- * The formats of random ids. Digests and UUIDs of versions 3 and 5 are missing, because equal inputs give equal values. Where a
- * name could have the format by chance, it takes several values to tell.
+ * The formats of random ids. Digests and UUIDs of versions 3 and 5 are left out, because equal inputs give equal values. The
+ * second pattern is a UUID without hyphens. An ordinary string could match all but the first by chance, so these need `rowsMin`
+ * values as evidence.
  */
 const FORMATS = [
   { name: 'UUIDs', rowsMin: 1, pattern: /^[\da-f]{8}-[\da-f]{4}-[1467][\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/i },
@@ -29,9 +30,11 @@ const FORMATS = [
   { name: 'CUIDs', rowsMin: 5, pattern: /^c[\da-z]{24}$/ },
 ] as const
 
+/** A primary key of one text column. `schema` and `name` are those of its index. */
 interface TextKey extends QualifiedName {
   readonly table: QualifiedName
   readonly column: string
+  /** The column's default calls a UUID generator, such as `gen_random_uuid()`, perhaps with a cast. */
   readonly hasRandomDefault: boolean
 }
 

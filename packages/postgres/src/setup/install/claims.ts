@@ -19,8 +19,8 @@ import { fenceSteps } from './install.ts'
 // write the claims. The agent is the process that manages the database.
 
 /**
- * Stores the settings, as for `meridian postgres claims`. The database's agent then creates the triggers, and claims the
- * existing values.
+ * Stores whether claims are on and which indexes are exempt, as for `meridian postgres claims`. `meridian.refresh_claimed` then
+ * recomputes the list of claimed indexes. The database's agent later creates the triggers, and claims the existing values.
  */
 export function switchClaims(db: Database, settings: ClaimSettings): Promise<void> {
   return withShortLockWait(db, [], async () => {
@@ -30,12 +30,14 @@ export function switchClaims(db: Database, settings: ClaimSettings): Promise<voi
   })
 }
 
-/** Starts replicating the table of claims, once they are switched on and the keyspace has global rows. */
+/** Starts replicating the table of claims, once they have been switched on (`wasOn`) and the application has global rows. */
 export async function streamClaims(db: Database): Promise<void> {
   const { keyType, hasTombstones, hasClaims } = await readInstallation(db)
-  // `hasClaims`: the table is replicated already. Tombstones, which record deletes, exist if the keyspace has global rows.
+  // `hasClaims`: the table is replicated already. `hasTombstones`: the application has global rows, so the records of their
+  // deletes (tombstones) are replicated.
   if (hasClaims || !hasTombstones || (await readClaimSettings(db))?.wasOn !== true) return
   // Like any global table, it gets the fence (triggers that refuse writes in the wrong region), and is listed for replication.
+  // `NO_TENANT` in place of a tenant column marks a table as global.
   for (const { sql } of await fenceSteps(db, keyType, { ...CLAIMS, column: NO_TENANT })) await db.query(sql)
   await db.query('insert into meridian.listed_table values ($1, $2)', [quoteTable(CLAIMS), NO_TENANT])
 }
@@ -45,13 +47,15 @@ export async function streamClaims(db: Database): Promise<void> {
  * own. The agent calls this. It fails if it cannot lock a table within a moment.
  */
 export async function refreshClaimed(db: Database): Promise<void> {
+  // Returns the tables whose claim trigger is missing, or still runs the slow general function instead of one generated for
+  // them.
   const refresh = async (): Promise<QualifiedName[]> => {
     await db.query('select from meridian.refresh_claimed()')
     return rows(db, UNCOMPILED_TABLES)
   }
   for (const table of await withShortLockWait(db, [], refresh)) {
     const create = async (): Promise<void> => {
-      // A migration or `uninstall` may have come first.
+      // Check again under the table's lock: a migration or `uninstall` may have created the trigger, or made it needless.
       if ((await refresh()).some((each) => isSame(each, table)))
         await db.query('select meridian.create_claim_trigger($1)', [quoteTable(table)])
     }

@@ -18,6 +18,7 @@ import type { Step } from './steps.ts'
 /** The name of a row trigger of the fence, as an SQL literal. PostgreSQL clones that trigger to a new partition at once. */
 const FENCE = `'${ROW_TRIGGERS[0]}'`
 
+/** SQL for whether this database has a replication slot or a subscription of Meridian, as recognized by its name. */
 const HAS_STREAMS = `exists (
   select from (select slot_name from pg_replication_slots where database = current_database()
                union all select subname from pg_subscription join pg_database d on d.oid = subdbid where datname = current_database()) s
@@ -26,7 +27,8 @@ const HAS_STREAMS = `exists (
 /**
  * SQL for a JSON object with a digest (shape) of each replicated table and partition. The digest covers what both ends of a
  * stream must agree on: the table's name, partition bound, parents, columns, types and constraints. `used` collects the
- * user-defined types of the columns, also those inside arrays, domains and composite types. The query locks no table.
+ * user-defined types (OIDs from 16384) of the columns, also those inside arrays, domains and composite types. The query locks
+ * no table.
  */
 const SHAPES = `(
   with recursive used (relation, type) as (
@@ -51,11 +53,15 @@ const SHAPES = `(
       array(select oid from pg_constraint where conrelid = c.oid and contype in ('c', 'p', 'u', 'x') order by 1))::text, 0)), '{}')
   from pg_trigger join pg_class c on c.oid = tgrelid left join types on relation = c.oid where tgname = ${FENCE})`
 
-/** The index of the replica identity of the table `c`, if it has the column that the fence `t` reads. */
+/**
+ * A query for the replica identity index of the table `c`. It finds none unless the index includes the tenant column, which the
+ * publications' row filters need. That is the column on which the fence's trigger `t` depends.
+ */
 const IDENTITY = `select indexrelid from pg_index where indrelid = c.oid and indimmediate
   and case c.relreplident when 'd' then indisprimary when 'i' then indisreplident end
   and (indkey::int2[])[0:indnkeyatts - 1] @> array(select refobjsubid::int2 from pg_depend
     where classid = 'pg_trigger'::regclass and objid = t.oid and refobjid = c.oid and refobjsubid > 0)`
+/** A FROM clause for each replicated table `c`, with its fence trigger `t`. */
 const FENCED = `pg_trigger t join pg_class c on c.oid = tgrelid and tgname = ${FENCE}`
 const HAS_IDENTITY = `(c.relreplident = 'f' or exists (${IDENTITY}))`
 
@@ -71,7 +77,10 @@ const BEFORE = `jsonb_build_object('shapes', ${SHAPES},
 /** Bits of `pg_event_trigger_table_rewrite_reason()`: SET LOGGED or UNLOGGED (1), a column default (2), and a new type (4). */
 const REWRITE = { persistence: 1, newValues: 2 | 4 }
 
-/** The commands for which the state is compared. Other commands are too frequent for that, as on temporary tables. */
+/**
+ * The commands for which the state is compared. Others, such as CREATE TABLE of a temporary table, are too frequent for that
+ * cost.
+ */
 const ALTERS = `'ALTER TABLE', 'ALTER TYPE', 'ALTER DOMAIN', 'ALTER SCHEMA', 'DROP INDEX'`
 
 const EVENTS = ['start', 'end', 'drop', 'rewrite']

@@ -41,6 +41,7 @@ import { UPDATE_OF_STEP, useUpdateOfSql } from './update-of.ts'
 // Rows without a tenant are global: one region writes them, and all regions replicate them.
 
 export interface InstallOptions extends StepOptions {
+  /** The type of the tenant ids: bigint, uuid or text. */
   readonly keyType: KeyType
   /**
    * Admit writes to every tenant until a shard (a range of tenants with an owner) covers it. Until then, the tenant is called
@@ -54,7 +55,10 @@ export interface InstallOptions extends StepOptions {
   readonly claims?: ClaimSettings | undefined
 }
 
-/** Adds the missing protective triggers to Meridian's own tables while they are in use, in one transaction for each table. */
+/**
+ * Adds the missing triggers that let only the agent's role write Meridian's own tables. These are in use, so each gets a
+ * transaction of its own (`parts`). `sql` only shows the user what the parts do.
+ */
 const TABLE_GUARDS_STEP: Step = {
   title: 'guard the tables of the schema meridian',
   sql: TABLE_GUARDS_SQL,
@@ -90,10 +94,13 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
   }
   const insertInstallation = `insert into meridian.installation (version, keyspace, key_type)
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
-  // For `adopt`: one row of the fence's table that spans all tenants and has no shard id, so all of them are unclaimed.
+  // `meridian.shard` has the ranges of tenants that the fence admits. For `adopt`, it gets one row that spans all tenants: an
+  // empty `end_key` has no limit, and `homeTenant` is the lowest tenant. The row has no shard id, so they are unclaimed.
+  // `layout` is a counter that rises whenever a shard takes over some of them.
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(homeTenant(keyType))}, 1);`
   const settings = before === undefined ? options.claims : await readClaimSettings(db)
+  // The tables file may exempt single indexes from claims, or include some that are exempt by default.
   const claims = settings && withChoices(settings, await choicesOf(db, file))
   const initialRows =
     before === undefined
@@ -130,6 +137,7 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
   // If there are global rows, two of Meridian's own tables are replicated too: the tombstones, which record deleted global
   // rows, and the claims, if they have ever been on.
   const hasTombstones = await hasGlobalRows(db, file)
+  // `copied` has all replicated tables.
   const copied = copiedTables({ ...file, hasTombstones, hasClaims: hasTombstones && claims?.wasOn === true })
   const children = await childPlans(db, file.tables)
   for (const table of copied) {
@@ -151,6 +159,9 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
   // The tables file's choices of which indexes get claims commit together with the list of tables, so the agent never claims an
   // exempt index of a new table.
   const storeChoices = claims && file.claims ? `${storeClaimSettingsSql(claims)}\n` : ''
+  // A shared table, which the user fills alike everywhere, is listed with a NULL tenant column. A local table has each region's
+  // own rows. `tenant_setting` has the application's own setting that names a session's tenant, if any. `COMPILE_CHILDREN`
+  // regenerates the trigger functions of child tables, and `DUMP_RIGHTS_SQL` lets the tables' owners run pg_dump.
   steps.push({
     title: 'record the tables',
     sql: `${forgetTableStates}${storeChoices}delete from meridian.listed_table;
@@ -178,6 +189,7 @@ export async function fenceSteps(
 ): Promise<Step[]> {
   const missing = await missingTriggerSql(db, keyType, table, await partsOf(db, table), planned)
   if (missing.length === 0) return []
+  // For a tenant table, let the triggers for a changed tenant fire only for `UPDATE OF` its column, where that is safe.
   if (table.column !== NO_TENANT) missing.push(useUpdateOfSql(quoteTable(table)))
   return [{ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) }]
 }
@@ -201,16 +213,19 @@ async function missingTriggerSql(
     [quoteTable(table), table.column],
   )
   const isNullable = planned?.isNullable ?? column?.isNullable
-  // The tenant column of a child table may not exist yet, so its triggers always have a cast.
+  // Triggers on an `integer` tenant column can do without a cast to bigint. The column of a child table (one with `via`) may
+  // not exist yet, so its triggers always have the cast.
   const isInteger = keyType === 'bigint' && table.via === undefined && column?.isInteger === true
   const triggers = { ...rowTriggerSql(keyType, table, isNullable, isInteger), ...guardTriggerSql(table) }
   const present = parts[0]?.triggers ?? []
   // The tenant column has become nullable since the triggers were created, so they must now admit global rows.
   const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
-  // The triggers of release 0.5.0 do not handle an update that changes a row's tenant.
+  // Two triggers handle an update that changes a row's tenant. A table with only one of them was fenced by release 0.5.0.
   const isOld = TENANT_TRIGGERS.filter((name) => present.includes(name)).length === 1
-  // The triggers of release 0.6.0 cast an integer to bigint.
+  // The triggers of release 0.6.0 cast an integer to bigint. They are recognized by their call of `meridian.admit`.
   const hasNeedlessCast = isInteger && parts[0]?.callsAdmit === true
+  // In any of these cases, replace the fence's row triggers, the guard triggers, and the one that lets an UPDATE or DELETE skip
+  // other regions' rows (`SKIP_TRIGGER`).
   const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, SKIP_TRIGGER].filter(
     (name) => (lacksGlobal || isOld || hasNeedlessCast) && present.includes(name),
   )

@@ -30,8 +30,9 @@ import type { Step, StepOptions } from './steps.ts'
 // columns that were added to child tables, and the schema `meridian`. It also disconnects the agent, the process that
 // manages the database, and drops the agent's role if Meridian has created it.
 
+/** How long `pg_terminate_backend` waits for each session of the agent to end. */
 const AGENT_END_MS = 5_000
-/** Matches the names of the sequences in which the fence keeps its state. */
+/** Matches the names of the sequences in which the fence keeps its state, such as which ranges of tenants are open for writes. */
 const FENCE_SEQUENCE = /^((open|until|lease)_\d+|layout_floor)$/
 
 /**
@@ -61,6 +62,8 @@ export async function uninstallObjections(db: Database, leaving: readonly Databa
     for (const other of leaving)
       if ((await findInstallation(other))?.keyspace === keyspace) own.push(...(await ownedRanges(other)))
   }
+  // Look in each replicated table for a row of a tenant outside the owned ranges. `EVERY_KEY` is the range of all valid
+  // tenants. Global rows have no tenant, and count as rows of the lowest one.
   for (const table of copiedTables(installation)) {
     const within = (ranges: typeof own): string => rangesCondition(installation.keyType, table.column, ranges)
     const [unowned] = await rows<{ tenant: string | null }>(
@@ -72,6 +75,7 @@ export async function uninstallObjections(db: Database, leaving: readonly Databa
     objections.push(`${formatTable(table)} has ${what}, which this database does not own now`)
     break
   }
+  // `meridian.lost`, the quarantine, lists the commits of this database that never reached the region that took over from it.
   const lost =
     (await value(db, `select to_regclass('meridian.lost')`)) &&
     (await value(db, 'select true from meridian.lost limit 1'))
@@ -82,6 +86,7 @@ export async function uninstallObjections(db: Database, leaving: readonly Databa
   return objections
 }
 
+/** Returns the ranges of tenants whose writes the fence admits now. */
 async function ownedRanges(db: Database): Promise<KeyRange[]> {
   const open = (await fencedShards(db)).filter(({ state }) => state === 'open').map(({ range }) => range)
   // Unclaimed ranges have never been assigned an owner, and the application's original database takes their writes.
@@ -99,6 +104,7 @@ export async function uninstall(db: Database, options: StepOptions = {}): Promis
   const steps = await uninstallSteps(db)
   if (!(await hasInstallation(db))) return runSteps(db, steps, options)
   const children = await childRemovalSteps(db)
+  // First run all steps but those of child tables and the last, which must wait until the streams are gone.
   await runSteps(db, steps.slice(0, -1 - children.length), options)
   // A connected agent would create new streams. It cannot start again, because the installation is now marked incomplete.
   await db.query(`select pg_terminate_backend(pid, ${AGENT_END_MS}) from pg_stat_activity
@@ -113,7 +119,8 @@ export async function uninstall(db: Database, options: StepOptions = {}): Promis
  * last step.
  */
 export async function uninstallSteps(db: Database): Promise<Step[]> {
-  // An adoption that has stopped before the installation has left only the empty schema and the role.
+  // If `meridian postgres adopt` has stopped before the installation, it has left only the agent's role and the empty schema,
+  // whose comment records the database's original state.
   if (!(await hasInstallation(db))) return (await findOriginalState(db)) === undefined ? [] : [await dropSchema(db)]
   const keyType = (await findInstallation(db))?.keyType
   // Find Meridian's triggers on the application's tables. Those that fill a child's tenant column (`follow_parent`) are left to
@@ -161,6 +168,7 @@ async function dropSchema(db: Database): Promise<Step> {
      union all select 'function', ${ORIGINAL_NAME}, oid::regprocedure::text from pg_proc where pronamespace = 'meridian'::regnamespace
      order by 3`,
   )
+  // `OLD_OBJECTS` has the names of the objects that only earlier releases have created.
   const drop = (kind: string, which: (name: string) => boolean = () => true): string[] => {
     const ids = objects.filter(
       (each) =>
@@ -183,6 +191,8 @@ async function dropSchema(db: Database): Promise<Step> {
     ...drop('sequence'),
   ]
   const title = 'drop the schema meridian'
+  // The first four drop the functions that belong to a superuser: those of the event triggers, the one that ends sessions that
+  // block a stream, and those that manage roles.
   const sql = [
     DROP_DDL_GUARD,
     DROP_UPDATE_OF_EVENT,
@@ -192,6 +202,7 @@ async function dropSchema(db: Database): Promise<Step> {
     'drop schema meridian;',
   ].join('\n')
   const login = await findAgentLogin(db)
+  // The agent's role stays if Meridian has not created it, or if there is a reason, such as objects in another database.
   if (login === undefined || login.keptBecause !== undefined) return { title, sql }
   return { title: `${title} and the role ${login.name}`, sql: `${sql}\n${removeAgentLoginSql(login)}` }
 }

@@ -24,7 +24,10 @@ import { claimWriteSql } from './write-sql.ts'
 /** SQL for the key of the hashes. It is stored as a claim without an index, so that it replicates and fails over with them. */
 export const HASH_KEY = `(select hash from meridian.claim where index_name = '')`
 
-/** SQL: the fence has admitted this transaction to the tenant `writer`, so this database owns it. It needs no query. */
+/**
+ * SQL: the fence has admitted this transaction to the tenant `writer`, so this database owns it. It needs no query, because the
+ * fence lists each admitted tenant in the setting `meridian.gates`, by a tag such as `/42;`.
+ */
 const isAdmitted = (type: KeyType): string =>
   `(strpos(current_setting('meridian.gates', true), ${tagSql(type, 'writer')}) > 0) is true`
 
@@ -45,6 +48,19 @@ const PENDING_MAX = 2_000
  *
  * `insert_claim` runs at the home, for a claim that another database has sent. `meridian.forced` has a row for an order of
  * `force-open`, with which an operator lets a database write without the cluster.
+ *
+ * The script also uses these objects of other scripts:
+ * - `meridian.claimed_index` lists the indexes that get claims.
+ * - `meridian.shard` has this database's ranges, from the tenant `low` to before `high`. A range without an `id` has not been
+ *   assigned an owner yet, and is written here. A `closed` one admits no writes. `owns` is true for a range in any state.
+ * - `meridian.copy` has the ranges that are replicated here. `following` means that their rows are complete, and get changes.
+ * - `IS_RELAYED` holds if the session comes through a proxy, which carries the claims to the home. `mixed_obstacle` and
+ *   `commit_obstacle` give a reason if a transaction cannot commit both here and at the home.
+ * - `change_claim` returns false if the claim cannot be changed, as when another database's tenant has it.
+ * - `refuse_for_now` raises an error at which a proxy holds the transaction and replays it. `raise_conflict` asks the
+ *   application to repeat it.
+ *
+ * Two settings last for one transaction: `meridian.claims` counts its claims, and `meridian.unclaimed` lists its noted tables.
  */
 export const claimSql = (type: KeyType): string => `
 -- Each write changes the stamp, so the home detects a write that was based on an outdated copy of the claim.

@@ -13,13 +13,14 @@ export interface ClaimedIndex {
   readonly index: string
   /** The statements that change its claims, such as `INSERT and DELETE on events, and UPDATE of slug`. */
   readonly writes: string
-  /** It is a primary key of type uuid, which a new keyspace would not claim by default. */
+  /** The index is a primary key of type uuid. Such values are random, so a new installation does not claim them by default. */
   readonly isUuidKey: boolean
 }
 
 /**
- * SQL for the columns `writes` and `isUuidKey` of a {@link ClaimedIndex}. The columns in the expressions and the predicate of
- * an index are known only from its dependencies.
+ * SQL for the columns `writes` and `isUuidKey` of a {@link ClaimedIndex}. An UPDATE changes a claim if it sets a key column
+ * (`keyOf`), or a column in the index's expressions or WHERE clause. The latter are known only from `pg_depend`. That also has
+ * the INCLUDE columns, which `<> all(indkey)` leaves out.
  *
  * @param index the alias of a row of `pg_index`
  */
@@ -30,7 +31,10 @@ export const claimedWritesSql = (index: string): string => `
       select refobjsubid from pg_depend where classid = 'pg_class'::regclass and objid = ${index}.indexrelid and refobjid = attrelid))
   )) as writes, ${isUuidKey(index)} is true as "isUuidKey"`
 
-/** The indexes whose values are claimed. Every region stores the hashes of these values. */
+/**
+ * Reads the indexes whose values are claimed, or none if claims are off. Every region stores the hashes of these values.
+ * `meridian.claimed_index` has the indexes' names, because a restore or REINDEX CONCURRENTLY changes their OIDs.
+ */
 export async function readClaimedIndexes(db: Database): Promise<ClaimedIndex[]> {
   if ((await readClaimSettings(db))?.isOn !== true) return []
   return rows(

@@ -9,15 +9,19 @@ import { keyOf, SAME_TEXT } from './unique-index-sql.ts'
 // `claim_row` returns at once if an UPDATE has left the indexed columns alone, and the copy of `claim_values` computes the
 // indexed values with static SQL.
 //
-// A WHEN clause or a column list on the trigger would make PostgreSQL refuse to drop or retype those columns. Nothing depends on
-// the text of a function. So the static SQL has a guard, a condition that the index and its columns are still as they were, and
-// otherwise the general code runs. As in `../sql/child-compile-sql.ts`, the guard is declared immutable: it runs once for each
-// plan, and PostgreSQL plans again when a table changes that a constant of the type `regclass` names.
+// A WHEN clause or a column list on the trigger would make PostgreSQL refuse to drop or retype those columns. PostgreSQL
+// records no such dependency for the text of a function, so that text can become outdated. The static SQL therefore has a
+// guard, a condition that the index and its columns are still as they were, and otherwise the general code runs. The guard's
+// function is declared immutable, so it runs only once for each plan. PostgreSQL plans again when a table changes that a
+// constant of the type `regclass` names.
 
 /** The name sorts before the triggers of foreign keys, so a duplicate is reported first, as by the index itself. */
 export const CLAIM_TRIGGER = 'Meridian_claim'
 
-/** The parts of CREATE FUNCTION between the name and the body, for the two functions and their copies. */
+/**
+ * The parts of CREATE FUNCTION between the name and the body, for the two functions and their copies. `SAME_TEXT` has the SET
+ * clauses under which a value has the same text in every session and database.
+ */
 export const ROW_OPTIONS =
   '() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as'
 export const VALUES_OPTIONS = `(root regclass, operation text, old anyelement, new anyelement) returns void language plpgsql
@@ -26,7 +30,7 @@ export const VALUES_OPTIONS = `(root regclass, operation text, old anyelement, n
 /** The line in the body of each function that a copy replaces with its static SQL. */
 export const COMPILED_MARK = '-- A copy has its compiled part here.'
 
-/** Both keys of the advisory lock that serializes writing the copies. */
+/** Both keys of the advisory lock that serializes writing the copies. Meridian counts its first keys from `BASE_LOCKS`. */
 const COMPILE_LOCK = `${BASE_LOCKS - 6}, 2`
 
 /** A condition on `pg_trigger`: the trigger runs a function of Meridian whose name has this prefix. */
@@ -64,6 +68,9 @@ const readRow = (row: string, columns: string): string =>
  * The arguments of `format` are: 1 the OID of the table, 2 the name of the index, 3 its `value_sql` (an expression for the indexed
  * value as text), 4 the tenant column, 5 the guard, 6 the old columns, 7 the new columns, 8 a condition that their types are
  * unchanged, and 9 whether the index can hold duplicates for a time.
+ *
+ * The branch stands in the general function's loop over the table's claimed indexes. There, `i` is the row of
+ * `meridian.claimed_index`, and `root` is the written table, or the root of its partition tree.
  */
 const INDEX_BRANCH = `elsif root = '%1$s'::regclass and i.name = %2$L and i.value_sql = %3$L and %5$s then
       if not (${WATCHES_TABLE} and %8$s) then
@@ -76,13 +83,16 @@ const INDEX_BRANCH = `elsif root = '%1$s'::regclass and i.name = %2$L and i.valu
     `
 
 /**
- * The definition of the index `x` names a function, an operator, a type or a collation that can be renamed. No plan notices
- * that, and another role could create an object with the old name. So such a definition is compared for each row.
+ * SQL for whether the definition of the index `x` names a function, an operator, a type or a collation that can be renamed. No
+ * plan notices that, and another role could create an object with the old name. So such a definition is compared for each row.
  */
 const NAMES_OTHER_OBJECTS = `exists (select from pg_depend where classid = 'pg_class'::regclass and objid = x.indexrelid
         and refclassid not in ('pg_constraint'::regclass, 'pg_opclass'::regclass) and (refclassid, refobjid) <> (classid, x.indrelid))`
 
-/** The columns whose numbers are in an array. `quoted` always has quotes, because PL/pgSQL reserves more words than SQL. */
+/**
+ * A FROM item for the columns of the table `target` whose attribute numbers are in an array. `quoted` always has quotes,
+ * because PL/pgSQL reserves more words than SQL.
+ */
 const columnsOf = (
   numbers: string,
 ): string => `(select attnum, attname, atttypid, concat('"', replace(attname, '"', '""'), '"') as quoted
@@ -97,6 +107,11 @@ const columnsOf = (
  *
  * There are two entry points: `create_claim_trigger` for a table that needs the trigger, and `compile_claims` for all tables whenever
  * the list of claimed indexes is refreshed.
+ *
+ * In `claim_branches`, `numbers` has the attribute numbers on which a claim depends: the tenant column, the key columns, and
+ * those in the index's expressions and WHERE clause (`:varattno` in their parse trees). An index `allows_duplicates` for a time
+ * if it is deferrable or not yet valid. If any index cannot be compiled (`is_complete` is false), the copy of `claim_row` skips
+ * no UPDATE.
  */
 export const CLAIM_COMPILE_SQL = `
 -- The definition of an index, and the full names of some columns. It reads the present catalog, whatever the snapshot is.

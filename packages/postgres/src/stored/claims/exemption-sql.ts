@@ -11,13 +11,24 @@ import { claimName, isUuidKey, keyOf, SAME_TEXT } from './unique-index-sql.ts'
 // A keyspace (one application's databases in all regions) may also exempt its primary keys of type uuid by default. If the
 // operator includes such a key, so that it is claimed nevertheless, the index that replaces it inherits that choice too.
 
-/** The text of a parsed expression, which has the numbers of its columns in place of their names. */
+/**
+ * SQL for the text of a parsed expression, without its positions in the source. It has the numbers of its columns in place of
+ * their names, so a rename does not change it.
+ */
 const treeOf = (expression: string): string => `regexp_replace(${expression}::text, ' :location -?[0-9]+', '', 'g')`
 
 /**
- * The script is idempotent. A successor is a new index on the same table and key columns as one in `meridian.known_index`.
- * `exempt_names` only reads, and includes successors that are not recorded yet. `follow_exemptions` records them. It runs at each
- * refresh of the list of claimed indexes (`index-sql.ts`), which the agent and migrations do after a change of the schema.
+ * The tables and functions that pass an exemption on. The script is idempotent. A successor is a new index on the same table
+ * and key columns as one in `meridian.known_index`.
+ *
+ * - `index_keys` describes the indexes that need claims (`spanning_indexes`): those in which rows of different tenants can
+ *   conflict.
+ * - `with_successors` finds the recorded index that fits each present one best: its own record, else one with the same WHERE
+ *   clause, else any with the same keys, preferring one of `names`. The present index is added if that one is among `names`.
+ * - `exempt_names` only reads, and includes successors that are not recorded yet.
+ * - `follow_exemptions` records them. Its `forgotten` deletes the records of dropped indexes, but keeps that of an exempt or
+ *   included one until it has a successor. It runs at each refresh of the list of claimed indexes, which the agent (the process
+ *   that manages the database) and migrations do after a change of the schema.
  */
 export const EXEMPTION_SQL = `
 -- Has a row if primary keys of type uuid are exempt, except those that are included. Keyspaces that had claims in 0.7.0 have none.

@@ -22,6 +22,7 @@ export interface Written extends QualifiedName {
   readonly column: string | null
   /** The columns, sorted by name, because their order may differ between databases. */
   readonly columns: readonly { readonly name: string; readonly type: string; readonly isGenerated: boolean }[]
+  /** The columns of the primary key, sorted by name. Empty if the table has none. */
   readonly key: readonly string[]
   /** The rows need comparing: the table was written or rewritten, or it is new or newly replicated, and not empty. */
   readonly hasRows: boolean
@@ -33,7 +34,10 @@ export interface Written extends QualifiedName {
   readonly fallbacks: string | null
 }
 
-/** An SQL condition on the array `parts`. It is false if each of these tables is partitioned, or is a heap without a page. */
+/**
+ * An SQL condition on `parts`, the OIDs of a table and its partitions. It is false if they are certainly empty, because each is
+ * partitioned, or is a heap without a page.
+ */
 const MAY_HAVE_ROWS = `exists (select from pg_class part left join pg_am on pg_am.oid = relam where part.oid = any(parts)
   and relkind <> 'p' and (amname is distinct from 'heap' or pg_relation_size(part.oid) > 0))`
 
@@ -71,6 +75,7 @@ from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace
 where c.oid in (${lockedSql(`not in ('AccessShareLock', 'RowShareLock')`)}) and ${OF_APPLICATION}
 order by nspname collate "C", relname collate "C"`
 
+/** Reads the tables that may have changed. `Before` is what the catalog said at the start of the transaction. */
 export const readWritten = (db: Database, { tables }: Before): Promise<Written[]> =>
   rows<Written>(db, WRITTEN, [JSON.stringify(tables)])
 
@@ -87,8 +92,11 @@ export const digestSql = (table: Written, condition = 'true'): string =>
   `select ${digestOf(namesOf(table))} from ${quoteTable(table)} where ${condition}`
 
 /**
- * SQL for a row's bucket, a hash of its primary key. A patch replaces whole buckets, so it also repairs a replay of the
- * transaction after a crash, which generates different values again.
+ * SQL for a row's bucket: one of 4,096 groups, chosen by a hash of the primary key. Without such a key, all rows are in bucket
+ * 0.
+ *
+ * A database that misses the commit runs the transaction and its patch again, and `now()` or random ids then differ anew. A
+ * patch replaces whole buckets instead of single rows, so that it also repairs those new values.
  */
 const bucketOf = ({ key }: Written): string => (key.length === 0 ? '0::int8' : `(${hashSql(key)} & 4095)`)
 
@@ -125,6 +133,8 @@ export async function readPatch(
      where (select coalesce(sum(octet_length(${row}::text)), 0) from ${quoteTable(table)} where ${where}) <= ${bytesMax}`,
   )
   if (found === undefined) return undefined
+  // Meridian's triggers do not note the inserted rows in this mode, so the last INSERT writes their notes: the table (`root`),
+  // the partition (`part`) and the ctid (`added`).
   return `${publishSql(false)}; set local session_replication_role = replica;
     delete from ${quoteTable(table)} where ${where} and ${guard};
     with copied as (insert into ${quoteTable(table)} (${names.join(', ')}) overriding system value
