@@ -4,8 +4,8 @@ import type { NodeId } from '@meridian/topology'
 import type { Stream } from './state.ts'
 
 // The names of the replication slots, subscriptions and publications that Meridian creates. A node is one region's database
-// with its agent. A stream is a slot at a source node with a subscription at a reader node. Each such pair of nodes has one
-// permanent (steady) stream, and temporary ones for initial copies.
+// with its agent, the process that manages it. A stream is a slot at a source node with a subscription at a reader node. Each
+// such pair of nodes has one permanent (steady) stream, and temporary ones for initial copies.
 
 export const digestOf = (...parts: string[]): string =>
   createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 12)
@@ -50,6 +50,10 @@ export const steadyPublication = (reader: NodeId): string =>
 
 export const temporaryPublication = (stream: string): string => `meridian_${idOfStream(stream)}`
 
+/**
+ * The publication of a stream's rows. `oldPublication` is set only for a stream that release 0.4.0 has created under another
+ * name.
+ */
 export const publicationOf = ({ kind, name, oldPublication }: Stream, reader: NodeId): string =>
   kind === 'steady' ? steadyPublication(reader) : (oldPublication ?? temporaryPublication(name))
 
@@ -63,7 +67,7 @@ export function parseCopySlotName(name: string): { readonly oid: number; readonl
 }
 
 /**
- * SQL for the name of the retention slot, which only retains WAL. Slot names are server-wide, so it includes the database's
- * OID.
+ * SQL for the name of the retention slot, which nobody reads. It keeps the WAL from which the transactions that a failover has
+ * lost are listed. Slot names are server-wide, so the name includes the database's OID.
  */
 export const RETENTION_SLOT_SQL = `('meridian_spare_' || (select oid from pg_database where datname = current_database()))`

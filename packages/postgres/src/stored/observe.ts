@@ -28,22 +28,30 @@ import { assertConverted } from './upgrade/old-state.ts'
 // and filters (the ranges that each publication sends) are fetched only if their version is new. The digests of the tables
 // and columns are computed only if a cheap fingerprint of the catalog has changed.
 //
-// `state.ts` explains each field of the result, such as the marks (heartbeat rows) and the boots (runs of the server).
+// A stream is a subscription to another region's database. A mark is a numbered heartbeat row, which a database sends in all its
+// streams several times a second. A boot is the time from one start of the server to the next. Global rows belong to no tenant.
 
 /** SQL for the rows of a query as a JSON array. */
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
-/** The running order of `force-open`, with which an operator lets this database write without the cluster. */
+/**
+ * The running use (order) of `force-open`, with which an operator lets this database write without the cluster. `openings` has
+ * the unique numbers of its shards. The first number in a shard's fencing token is its generation, which rises with each new
+ * owner.
+ */
 const FORCED = `(select json_build_object('sinceMs', since_ms, 'untilMs', until_ms, 'reason', reason, 'who', who, 'shards', ${all(`
     select id as shard, encode(start_key, 'hex') as start, encode(end_key, 'hex') as end, state = 'frozen' as "isFrozen",
       substring(token from '[0-9]+')::bigint as generation
     from meridian.shard join unnest(openings) opening using (opening) order by start_key`)})
   from meridian.forced where ${IS_RUNNING} limit 1)`
 
-/** The owners that this database relied on when it deleted its own copy of a range. */
+/**
+ * The owners that this database relied on when it deleted its own copy of a range, with the position at which each had these
+ * rows. If such an owner is restored to an earlier position, the rows may be lost.
+ */
 const SUCCESSORS = all('select node, boot, wall_ms as "wallMs", lsn, deleted_ms as "deletedMs" from meridian.successor')
 
-/** A text that changes with the stored record of roles and with their passwords. */
+/** A text that changes with this database's record of the application's roles, and with their passwords. */
 const ROLES = `(select concat(xmin, ' ', (select max(stored_at) from meridian.role_secret)) from meridian.role_record)`
 
 /** After a restore: the other databases whose ids this database's sequences have skipped so far. */
@@ -73,6 +81,9 @@ const FINGERPRINT = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('
  * The digests of the replicated tables and of their columns, by which regions compare their schemas. `columns` is {@link UNFENCED} if a
  * table is gone or lacks Meridian's triggers, and leaves out new columns that are not replicated yet (`meridian.hidden`). A transaction
  * that has written returns no fingerprint, because its further changes would have the same xmin, and go unnoticed.
+ *
+ * Meridian's triggers count as missing if a table or partition lacks the one against TRUNCATE, or if the guard, which skips rows
+ * from a wrong source, does not fire on replicas (`R`). A table has global rows if it has no tenant column, or a nullable one.
  */
 const TABLE_DIGESTS = `json_build_object(
   'fingerprint', case when pg_current_xact_id_if_assigned() is null then fingerprint end,
@@ -94,8 +105,37 @@ const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn"
  * and filters that the caller has. The needless upper bound on `version` makes PostgreSQL use its index. $2 is the caller's
  * fingerprint of the catalog: `form` has the digests of the tables only if that is outdated.
  *
- * `listed` has the replicated tables, `parts` adds their partitions, and `streamed` has the tables that each subscription must know.
- * The parameters are SQL for the fields whose tables the schema of an earlier release lacks.
+ * `listed` has the replicated tables, `parts` adds their partitions, and `streamed` has the tables that each subscription must
+ * know: these and `meridian.signal`, which carries messages between databases. The parameters are SQL for the fields whose tables
+ * the schema of an earlier release lacks.
+ *
+ * These fields need an explanation:
+ *
+ * - `schema`: `version` is the last schema version that has run its steps before activation (`expanded`), and `level` rises again
+ *   when it has run those after it (`completed`). `freezes` counts the changes that ran in a pause of all writes. Rows travel
+ *   only between databases with the same count.
+ * - `standing` is the state of the check, after each start, whether the database was restored from a backup. It takes writes only
+ *   once that is `resumed`. `unrecorded` means that no agent has seen this start.
+ * - `saved` lists rows that a failover may have lost, and that were stored in `meridian.lost` before their copy was deleted. They
+ *   wait there until the database that wrote them shows whether it has them. `at` is the position of that copy.
+ * - `changes` has the changed copies. Each reaches to the start of the next row.
+ * - `filters`: `settled` has those of the `keys` that the filter had before any running transaction began.
+ * - `marks` has the last mark of each stream, and the database's own, whose `id` is empty. A mark repeats its sender's digests
+ *   and schema progress, and names the standby that its commits wait for (`synchronous`). `barrier` is the id of a running pause
+ *   for a schema change, and `frozenAt` that of the last pause in which one ran. `handover` names the last temporary stream,
+ *   which serves an initial copy, that has passed its ranges on to the permanent one. The subscriber adds `hasHole` if the stream
+ *   has skipped transactions, and `compared`, the apply worker and publication under which the rows were last compared with the
+ *   source's.
+ * - `retentionSlot` is a slot that nobody reads. It keeps the WAL from which lost transactions are listed.
+ * - `writers` has the oldest open writing transaction of this database, and that of the server's other databases.
+ * - `subscriptions`: `missing` counts the replicated tables that one does not know, and `unready` those still in their initial
+ *   copy.
+ * - `publications`: `version` changes only if somebody else alters the publication. `found` is its present fingerprint, `own` the
+ *   one that Meridian left, and `other` the last one that somebody else left. `current` says that it has exactly the replicated
+ *   tables.
+ * - `unclaimed` has the keys that no shard has taken yet, in a database that was adopted with its data.
+ *
+ * `OLD_TERM` and `OLD_PUBLICATIONS` concern only the streams of release 0.4.0. Subtracting `'0/0'` turns an LSN into a number.
  */
 const stateSql = (forced: string, successors: string, roles = 'null', idsChecked = 'null'): string => `
 with recursive listed as (
@@ -242,6 +282,7 @@ export const readOverview = (db: Database): Promise<Overview> => read(db, Number
 
 /** Merges the changed copies and filters of a poll into those that the connection has cached. */
 function updated(before: Known, { changes, filters, writers, nowMs }: Reading): Known {
+  // A changed range replaces what the cache has for its keys. A null document means that there is no copy of them.
   const changed = changes.map((each) => ({ ...rangeOfHex(each), document: each.document })).toSorted(byStart)
   const added = changed.flatMap(({ document, ...keys }) => (document === null ? [] : [{ ...document, ...keys }]))
   const hasSameFilters = filters.length === before.filters.length && filters.every(({ filter }) => filter === null)
@@ -263,6 +304,7 @@ function updated(before: Known, { changes, filters, writers, nowMs }: Reading): 
 export const observe = async (db: Database): Promise<DatabaseState> => (await readState(db)).state
 
 async function readState(db: Database): Promise<{ state: DatabaseState; fenceVersion: number }> {
+  // Refuses a database whose records are still those of release 0.4.0, because it would seem to have no copies.
   if (!known.has(db)) await assertConverted(db)
   const before = known.get(db) ?? { version: 0, copies: [], filters: [], writers: [], nowMs: 0 }
   const reading = await read(db, before.version)
@@ -272,6 +314,7 @@ async function readState(db: Database): Promise<{ state: DatabaseState; fenceVer
   return { state: { ...overview, ...after, fenceRows: [], open: {} }, fenceVersion }
 }
 
+/** The fencing token of each shard that admits writes. `memo` returns the same object for the same array of rows. */
 const openOf = memo((fenceRows: readonly FenceRow[]): DatabaseState['open'] =>
   Object.fromEntries(fenceRows.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
 )
@@ -284,6 +327,7 @@ export async function observeOwn(db: Database): Promise<DatabaseState> {
 
 /** Like {@link observeOwn}, for callers that expect an unchanged fence. It then needs one statement fewer, and otherwise one more. */
 export async function observeOwnAgain(db: Database): Promise<DatabaseState> {
+  // `lastFence` is the fence as this connection has read it last.
   const [fence, { state, fenceVersion }] = [lastFence(db), await readState(db)]
   if (fence?.version !== fenceVersion) return observeOwn(db)
   const fenceRows = fenceRowsOf(fence)

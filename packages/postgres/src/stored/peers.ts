@@ -9,6 +9,10 @@ import { Connections, connectUntil } from '../db/connections.ts'
 import { observe } from './observe.ts'
 import type { DatabaseState, Forced } from './state.ts'
 
+// Polls the replication state of another region's database: its slots, subscriptions, and the ranges of tenants that it has. Each
+// database is managed by a process, its agent, which runs one `Peer` for every other database and plans its work from their
+// states. Agents learn about each other only in this way. A node is a database with its agent.
+
 const APPLICATION_NAME = 'meridian peer'
 const POLL_EVERY_MS = 1_000
 const FAST_POLL_MS = 200
@@ -25,10 +29,7 @@ export interface PeerOptions {
   readonly onRead: () => void
 }
 
-/**
- * Polls the replication state of another region's database. Each database is managed by an agent, which runs one `Peer` for
- * every other database and plans its work from their states. Agents learn about each other only in this way.
- */
+/** One other database. {@link Peer.run} polls it until its signal aborts, and {@link Peer.use} runs other queries there. */
 export class Peer {
   /**
    * The result of the last poll. A string says why the database does not answer, and undefined means that a poll is
@@ -67,8 +68,9 @@ export class Peer {
   }
 
   /**
-   * The order of `force-open`, with which an operator has let the peer write without the cluster. It is returned until its end, even
-   * if the peer has stopped answering.
+   * The running use (order) of the command `force-open`, with which an operator has let the peer write without the cluster for a
+   * limited time. It is returned until that time ends, even if the peer has stopped answering, because the peer may still be
+   * writing.
    */
   get forced(): Forced | undefined {
     return this.#forced && this.#options.clock.nowMs() < this.#forced.untilMs ? this.#forced.order : undefined
@@ -120,6 +122,7 @@ export class Peer {
       const forgetCountAtStart = this.#forgetCount
       try {
         const state = await connections.use(observe)
+        // `node` is null in a database in which no agent has run yet.
         if (state.node !== null && state.node !== node)
           throw new MeridianError('CONFIG_INVALID', `its URL leads to the database of ${state.node}`)
         this.system = state.system

@@ -1,11 +1,12 @@
 import { quoteText } from '../db/quoting.ts'
 
 // Who may use the objects of the schema `meridian`. PostgreSQL lets PUBLIC execute every new function, and default privileges
-// that were meant for the application's tables also apply to Meridian's. A reporting role could then read keys and lost rows.
-// So `install` revokes all of that, and grants only what this file lists. `testing/private-objects.ts` lists the other objects.
+// that were meant for the application's tables also apply to Meridian's. A reporting role could then read secret keys, and the
+// rows that a failover has lost. So `install` revokes all of that, and grants only what this file lists.
 //
 // The fence is the set of triggers that refuse writes to tenants that a database does not own. They run as the application's
-// role, which is why so much must be public. `packages/postgres/schema.sql` has the definition of each name below.
+// role, which is why so much must be public. The lists below are names of objects, grouped by the reason for their privilege.
+// The agent is the process that manages the database.
 
 /** The functions that every role may execute, by the reason for it. */
 export const PUBLIC_FUNCTIONS = {
@@ -13,7 +14,7 @@ export const PUBLIC_FUNCTIONS = {
   ofWriters: `admit admit_change admit_claim admit_global admit_integer admit_replica admit_row check_gates gauge has_changed holds_all
     lease_end leaves_out look_up note_row now_ms own_stream passes_over refuse refuse_for_now refuse_origin refuse_tenant skips
     stays_for_tenant transaction_obstacle will_change`,
-  /** What proxies, applications and scripts of lost transactions call. They run with the privileges of the caller. */
+  /** What proxies, applications and the scripts that redo lost transactions call. They run with the privileges of the caller. */
   ofClients:
     'fence_changes find_tenant lease_ends open_token owns replay replay_value replayed use_update_of watch_fence',
   /** The triggers of the application's tables. PostgreSQL demands this privilege from a role that adds a partition. */
@@ -28,7 +29,7 @@ export const PUBLIC_FUNCTIONS = {
   definerWriters: 'note_replica_write submit_mixed tell_change',
   /**
    * SECURITY DEFINER functions that a proxy calls with an application's login. They record or request only what a session
-   * through a proxy causes too, such as a flush of the other regions.
+   * through a proxy causes too, such as a confirmation that other regions have applied a commit.
    */
   definersOfProxies: 'ask_readers ask_receipt await_readers note_reader note_session watch_copy',
 } as const
@@ -59,8 +60,8 @@ const isIn = (name: string, ...lists: readonly string[]): string =>
   `${listedName(name)} = any('{${namesIn(...lists).join()}}')`
 
 /**
- * A query for the objects of the schema whose privileges the current role can change. `type` is as in `pg_default_acl`, and `of_public`
- * has the privileges that PUBLIC should have by the lists above.
+ * A query for the objects of the schema whose privileges the current role can change. `type` is as in `pg_default_acl`: n is a
+ * schema, r a table, S a sequence, and f a function. `of_public` has the privileges that PUBLIC should have by the lists above.
  */
 const OBJECTS = `select * from (
     select 'schema meridian', 'n', nspowner, nspacl, '{USAGE}'::text[] from pg_namespace where nspname = 'meridian'
@@ -88,6 +89,10 @@ export const GRANTS_SQL = runEach(`
  * Revokes what PUBLIC has beyond the list, and what roles have got from default privileges. Default privileges for SELECT in
  * this very schema stay in force, because they mark a role that runs `pg_dump`. So do the grants that an administrator has made
  * by hand, which `check` reports.
+ *
+ * The grantee 0 is PUBLIC. A NULL ACL matters only for a function, which PUBLIC may then execute. The owner of the object and
+ * that of the installation keep their privileges. For any other role, the subquery is NULL if no default privilege names the
+ * role, so its grant counts as made by hand.
  */
 const REVOKES_SQL = runEach(`
   select format('revoke %s on %s from %s cascade', string_agg(privilege_type, ', '), object,

@@ -1,5 +1,5 @@
-// The refusals with SQLSTATE 0A000 that a database raises itself, in Meridian's triggers and functions. Those of the proxy
-// are in `routing/reasons.ts`. An error shows its name in the detail, and a released name never changes.
+// The refusals with SQLSTATE 0A000 that a database raises itself, in Meridian's triggers and functions. The proxy has a
+// list of its own. An error shows its name in the detail, and a released name never changes.
 //
 // The texts use these terms. Global rows, such as users, belong to no tenant, and only one database, the home, commits them. A
 // mixed transaction writes them together with a tenant of another region, by two-phase commit. A claimed unique value is one
@@ -12,6 +12,11 @@ import type { RefusalText, Values } from '../db/refusal-text.ts'
 
 const SPLIT = 'Write the global rows in a transaction of their own, or move the tenant to the home.'
 
+/**
+ * The refusals by name. `code`, `message` and `hint` make the error, and each `{placeholder}` is filled in when it is raised.
+ * `when` and `remedy` are Markdown for the reference page, which shows the hint if there is no `remedy`. `withoutTenants`
+ * replaces a message that may name a tenant in `meridian status`, which every region can read.
+ */
 export const STORED_REFUSALS = {
   // A transaction writes global rows, and uses a tenant that is not at the home.
   'cannot-be-mixed': {
@@ -164,6 +169,7 @@ export function raiseSql<Name extends StoredName>(
   const textSql = (text: string): string => {
     const expressions = [...text.matchAll(PLACEHOLDER)].map(([, key = '']) => given[key])
     const template = quoteText(text.replaceAll(PLACEHOLDER, '%s'))
+    // A text that is a single placeholder needs no call of `format`.
     if (template === `'%s'`) return expressions.join()
     return expressions.length === 0 ? template : `pg_catalog.format(${template}, ${expressions.join(', ')})`
   }

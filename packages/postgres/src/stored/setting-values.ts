@@ -7,23 +7,34 @@
 // Its generated values, such as ids from sequences, are passed on, because the application may have seen them.
 import { MIXED } from './mixed/protocol.ts'
 
-/** The fence has admitted this transaction to a tenant, a shard or the global rows. Each admission is a gate: see `fence/admit-sql.ts`. */
+/**
+ * The fence has let this transaction write a tenant, a shard or the global rows. It notes each such admission (a gate) in the
+ * setting `meridian.gates`, and checks at the commit that this database still owns what the gates name.
+ */
 export const HAS_GATE = `current_setting('meridian.gates', true) <> ''`
-/** A LIKE pattern for a value of `meridian.gates` with more than one gate. */
+/**
+ * A LIKE pattern for a value of `meridian.gates` with more than one gate. Each begins with a space, and ends with a semicolon.
+ */
 export const SEVERAL_GATES = `'%; %'`
+/** The setting lists the tables in which the transaction has written global rows. */
 export const HAS_WRITTEN_GLOBAL_ROWS = `current_setting('meridian.globals', true) <> ''`
 /** The statement runs in every database, as in a migration, so other regions need not be told of its deletes. */
 export const RUNS_IN_EVERY_DATABASE = `current_setting('meridian.rows', true) = 'unfenced'`
-/** The session has switched off the guard against manual DDL. */
+/** The session has switched off the check that refuses DDL which would change a replicated table in only one region. */
 export const ALLOWS_DDL = `lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1')`
 
-/** In {@link MIXED.replayed}, this prefix is followed by the generated values of the first attempt, as JSON in hex. */
+/**
+ * The proxy sets {@link MIXED.replayed} in a replay. After this prefix, it has the first attempt's generated values as JSON in
+ * hex.
+ */
 export const GENERATED_VALUES_PREFIX = `'x'`
 /** The proxy replays a transaction here that has written only global rows, and then needed a tenant of this database. */
 export const IS_REPLAYED_GLOBAL_WRITE = `current_setting('${MIXED.replayed}', true) ^@ ${GENERATED_VALUES_PREFIX}`
-/** The proxy replays a transaction here because the home could not repeat it. */
+/**
+ * The proxy replays a transaction here because the home could not repeat it. Its global writes are then tentative if possible.
+ */
 export const IS_REPLAYED_TO_STAY = `current_setting('${MIXED.replayed}', true) = '${MIXED.mayStay}'`
-/** The value of `meridian.generated` once the generated values no longer fit. */
+/** The setting `meridian.generated` collects the generated values. It has this value once they no longer fit its size limit. */
 export const TOO_MANY_GENERATED = `'too many'`
 
 /** The value of `meridian.tentative` from the moment at which the commit takes the tentative writes back. */

@@ -8,12 +8,20 @@ import { IS_CLAIM_TRIGGER } from './compile-sql.ts'
 // failover.
 
 /**
- * Returns the query, which has one row. `Facts` in `../../claims/claim-keeper.ts` describes each column. The main ones are:
+ * Returns the query, which has one row. The agent compares the first three of these columns with those of its last poll:
  *
- * - `schema`, `ownership` and `versions` are fingerprints, which the agent only compares with those of its last poll. They
- *   change with the unique indexes, with the tenants that this database owns or its home, and with each claimed index.
+ * - `schema` changes with the tables (`seen_catalog` is a digest of the catalog), their unique indexes, and the settings of
+ *   claims.
+ * - `ownership` changes with the tenants that this database owns (the version of `meridian.fence`), the home's period of
+ *   ownership (`term`), the subscription to the home (`stream`), and the key with which values are hashed.
+ * - `versions` has a text for each claimed index, which changes with the index and its trigger. It changes once more when all
+ *   transactions have ended that were writing before the index was claimed (`since`).
+ * - `wasOn`: claims are on, or have been. `isPaused`: a migration has paused the writes.
+ * - `commitObstacle` is the remedy for a server setting that keeps this database or the home from committing claims, or NULL.
  * - `isOwner`: claims are replicated, and this database has ranges of tenants (shards), all of which it may write now.
- * - `home` is the node from which it replicates the global rows. The row of `meridian.copy` with the empty key records that.
+ * - `isHome`: this database decides about the claims of rows without a tenant, which is what `claims_for(null)` tests.
+ * - `home` is the node from which this database replicates the global rows, if its copy of them is complete (`following`). The
+ *   row of `meridian.copy` with the empty key describes that copy.
  *
  * @param written SQL for the column `written`: the names of the indexes that were written without their claims
  */

@@ -14,7 +14,19 @@ import { LISTED_TABLES, SAME_TEXT, spanningIndexesSql } from './unique-index-sql
 export const indexNamed = (name: string): string =>
   `to_regclass(case cardinality(parse_ident(${name})) when 1 then 'public.' else '' end || ${name})`
 
-/** The tables and functions that say which indexes are claimed. The script is idempotent. */
+/**
+ * The tables and functions that say which indexes are claimed. The script is idempotent.
+ *
+ * `refresh_claimed` takes these steps:
+ *
+ * 1. `follow_exemptions` passes the exemption of an index on to a new index on the same columns, such as its replacement.
+ * 2. It empties the list if claims are off, the installation is incomplete, or `meridian.claim` is not replicated (listed).
+ * 3. It stores the spanning indexes that have no obstacle and are not exempt. A new or changed index gets the defaults of `since`
+ *    (this transaction) and `is_filled` (false), so the agent claims its existing values once the older writers have ended.
+ * 4. `compile_claims` generates a faster version of the trigger's functions for each table.
+ *
+ * `SAME_TEXT` fixes the settings on which the text of a definition depends, so that definitions can be compared.
+ */
 export const CLAIMED_INDEX_SQL = `
 -- Empty until claims are switched on or off. Once they have been on, meridian.claim stays replicated.
 create table if not exists meridian.claim_settings (

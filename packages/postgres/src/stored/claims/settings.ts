@@ -14,11 +14,11 @@ import { claimName } from './unique-index-sql.ts'
  */
 export interface ClaimSettings {
   readonly isOn: boolean
-  /** Claims are on, or have been. Their table is then replicated, if the keyspace has global rows. */
+  /** Claims are on, or have been. Their table is then replicated, if the keyspace has global rows (rows without a tenant). */
   readonly wasOn: boolean
   /** The names of the indexes that the operator has exempted. */
   readonly exempt: readonly string[]
-  /** Set if primary keys of type uuid are exempt by default. It then names the indexes that are claimed nevertheless. */
+  /** Set if primary keys of type uuid, which are random, are exempt by default. It names those that are claimed nevertheless. */
   readonly includedUuidKeys?: readonly string[]
 }
 
@@ -45,6 +45,7 @@ export async function readClaimSettings(db: Database): Promise<ClaimSettings | u
 
 const arrayOf = (names: readonly string[]): string => `array[${names.map(quoteText).join(', ')}]::text[]`
 
+/** SQL that stores the settings. Each table has at most one row, whose key `single` is true. `was_on` never returns to false. */
 export const storeClaimSettingsSql = ({ isOn, wasOn, exempt, includedUuidKeys }: ClaimSettings): string =>
   `insert into meridian.claim_settings as s values (true, ${isOn}, ${wasOn}, ${arrayOf(exempt)})
     on conflict (single) do update set is_on = excluded.is_on, was_on = s.was_on or excluded.was_on, exempt = excluded.exempt;` +
@@ -65,7 +66,7 @@ export function withChoices(settings: ClaimSettings, { exempt, include }: ClaimC
   }
 }
 
-/** The choices of a tables file. Only the database knows which names need quotes. */
+/** The choices of a tables file, the operator's description of the tables. Only the database knows which names need quotes. */
 export async function choicesOf(db: Database, { claims }: Pick<Tables, 'claims'>): Promise<ClaimChoices> {
   const sql = `select array(select ${claimName('quote_ident(schema)', 'name')} from json_to_recordset($1) given (schema text, name text))`
   const namesOf = async (indexes: readonly QualifiedName[] = []): Promise<string[]> =>

@@ -10,7 +10,10 @@
 export const SYNCHRONOUS_LOCK_MS = 100
 export const SYNCHRONOUS_LOCK_TIMEOUT = `${SYNCHRONOUS_LOCK_MS}ms`
 
-/** The script is idempotent. */
+/**
+ * Creates the flag for that mode. The agent, the process that manages the database, sets it for its keyspace (one application's
+ * databases in all regions). It is a sequence, so every transaction sees its present value. The script is idempotent.
+ */
 export const SYNCHRONOUS_CLAIMS_SQL = `
 -- 1 while the agent knows of a database of this keyspace that is in synchronous mode.
 create sequence if not exists meridian.has_synchronous minvalue 0;`

@@ -14,7 +14,7 @@ import { indexNamed } from './index-sql.ts'
 import { SAME_TEXT } from './unique-index-sql.ts'
 
 // The row trigger that finds the unique values which a write has taken or freed, and updates their claims. A claim is a row of
-// `meridian.claim` that reserves a unique value, such as a slug, for one tenant in all regions (see `claim-sql.ts`). The
+// `meridian.claim` that reserves a unique value, such as a slug, for one tenant in all regions. The
 // trigger `claim_row` calls `claim_values` for the row, which calls `follow_value` for each changed value. `writer` is the
 // tenant of the row. Where the trigger cannot claim, `note_unclaimed` asks the agent (the process that manages the database)
 // for a repair. `compile-sql.ts` makes faster copies of the first two functions for each table.
@@ -33,13 +33,22 @@ const CHANGED = 'meridian.changed_values'
 const CHANGED_LENGTH_MAX = 4_000
 
 /**
- * The trigger's functions, of which the last ones call the first. The script is idempotent.
+ * The trigger's functions, which call each other in the order of this list. The script is idempotent.
  *
  * - `claim_row` is the trigger function. It does nothing in a migration.
  * - `claim_values` computes the old and the new value of the row for each index in `meridian.claimed_index`.
  * - `follow_value` notes a changed value in the setting {@link CHANGED}. Usually it then passes the value straight to `assign_claim`
  *   (`claim-sql.ts`), which writes or deletes the claim.
  * - `settle_claim` is the slow path for the two cases in the header. It first reads the index to find the tenant that has the value.
+ *
+ * The query of `settle_claim` prefers a row of `writer`. Otherwise it accepts a tenant whose latest rows this database has
+ * (`claims_for`), or a row without a tenant if the transaction has written such rows for a two-phase commit (`IS_TENTATIVE`).
+ * Other rows are replicas, whose owners maintain their claims.
+ *
+ * In `claim_values`, `root` is the table, or the partitioned table of a partition. `i.value_sql` computes a row's value, and is
+ * NULL if the row cannot conflict. The function asks for a repair instead of claiming if the statement runs in every database, or
+ * if the index no longer has its recorded definition. `COMPILED_MARK` is an SQL comment, which the faster copies replace with
+ * static SQL.
  */
 export const claimTriggerSql = (type: KeyType): string => `
 -- Gives the claim of one value to the tenant that has the value now, or deletes it. "image" is a row of "writer" with that value.

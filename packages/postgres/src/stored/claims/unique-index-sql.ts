@@ -1,7 +1,6 @@
 // Finds the unique indexes that two regions could violate together, such as `UNIQUE (slug)` on a tenant table, and generates
 // the SQL with which their values are claimed. A claim is a row with the hash of a value, which reserves it for one tenant in
-// all regions (see `claim-sql.ts`). The queries use no object of the schema `meridian`, so `postgres check` runs them before
-// the installation too.
+// all regions. The queries use no object of the schema `meridian`, so `postgres check` runs them before the installation too.
 //
 // `uniqueIndexesSql` classifies all unique indexes, and `spanningIndexesSql` adds the generated SQL for those that need claims. The
 // fragments before them use their aliases: `i` for `pg_index`, `x` for the index in `pg_class`, `t` for the table with its tenant
@@ -51,7 +50,11 @@ export const isUuidKey = (index: string): string => `(${isOwnKey(index)} and exi
 
 export const UUID_KEY_REASON = 'it is a primary key of type uuid. A UUID that is given twice is not refused'
 
-/** The plain columns that are equal, and not NULL, in two rows that conflict in the index `i`. */
+/**
+ * The plain columns that are equal, and not NULL, in two rows that conflict in the index `i`. Under NULLS NOT DISTINCT, a
+ * nullable column is left out, except for the tenant column: two rows without a tenant are both written by the home. In an
+ * exclusion constraint, only the columns that are compared with `=` count.
+ */
 const EQUAL_COLUMNS = `array(select attname from generate_series(0, i.indnkeyatts - 1) k join pg_attribute on attrelid = i.indrelid and attnum = i.indkey[k]
       where (attnotnull or not i.indnullsnotdistinct or attname = t.tenant_column) and (not i.indisexclusion or exists (
         select from pg_constraint join pg_operator o on o.oid = conexclop[k + 1] where conrelid = i.indrelid and conindid = i.indexrelid and oprname = '=')))`
@@ -72,7 +75,10 @@ const HAS_SEQUENCE_ID = hasColumn(`attidentity <> '' or typcategory = 'N'
 /** The index is a primary key whose default generates a UUID. Any other UUID may come from a client or another system, and repeat. */
 const HAS_GENERATED_UUID = `i.indisprimary and ${hasColumn(`atttypid = 'uuid'::regtype and generator ~ '(random_uuid|uuid\\w*v[147]\\w*)[(][)]$'`)}`
 
-/** The columns `equal` refer to one row of a tenant, so rows that conflict have the same tenant. */
+/**
+ * The columns `equal` refer to one row of a tenant, so rows that conflict have the same tenant. For that, the foreign key `f`
+ * must map them to all columns of a unique index `u` of the parent table, and the parent row must be sure to have a tenant.
+ */
 const HAS_ONE_PARENT = `exists (select from pg_constraint f join listed parent on parent.relation = confrelid
         join pg_attribute tenant on tenant.attrelid = confrelid and tenant.attname = parent.tenant_column
         join pg_index u on u.indrelid = confrelid and u.indisunique and u.indpred is null
@@ -90,8 +96,9 @@ const conflictsOf = (
         pg_get_expr(${index}.indexprs, ${index}.indrelid), pg_get_expr(${index}.indpred, ${index}.indrelid))`
 
 /**
- * The index `i` is temporary, and another one refuses the same rows. Two lasting indexes are both claimed. So when one replaces
- * the other, the values are protected while the claims of the new one are filled.
+ * The index `i` is temporary, and another one (`o`) refuses the same rows. Among temporary indexes, the one with the lowest name
+ * is no twin. Two lasting indexes are both claimed. So when one replaces the other, the old one protects the values until the
+ * existing values of the new one have been claimed.
  */
 const IS_TWIN = `${isTemporary('i', 'x.relname')} and exists (select from pg_index o join pg_class ox on ox.oid = o.indexrelid
       where o.indrelid = i.indrelid and o.indisunique and o.indisready and (${isTemporary('o', 'ox.relname')}, ox.relname) < (true, x.relname)
@@ -138,6 +145,10 @@ const CANONICAL = `case
  * A query for the unique indexes in which rows of different tenants can conflict. `value_sql` is an expression for the text of
  * a row's value, `holders_sql` selects the tenants that have the same value as the row $1, and `obstacle` says why the index
  * cannot be claimed.
+ *
+ * The subquery `keys` builds lists with one item for each key column `k`: `parts` has its expression with its collation, `names`
+ * an alias such as `v0`, `texts` its canonical text, and `matches` its comparison between a row of the table (`a`) and the row $1
+ * (`b`). For `UNIQUE (slug)`, `value_sql` is in effect `case when slug is not null then array[slug::text]::text end`.
  *
  * @param listed as for {@link uniqueIndexesSql}
  */

@@ -8,13 +8,14 @@ import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 
 // The two ways to write a claim: a row of `meridian.claim` that reserves a unique value for one tenant in all regions. Only one
 // database, the home, changes that table (`write_claim`), and the others have a replicated copy of it. They only record the
-// change as a pending claim (`record_claim`), and send it to the home in a two-phase commit (`../mixed/protocol.ts`). In the
+// change as a pending claim (`record_claim`), and send it to the home in a two-phase commit. In the
 // SQL, `writer` is the tenant of the written row, `holder` the tenant that has the value afterwards, and `claimant` the tenant
 // of the existing claim. The stamp of a claim is a random value that each write replaces.
 //
-// Such a database does not even write its copy temporarily, as it does with the application's global rows. Replication would
-// carry that write and its undoing to the home, whose apply worker would wait for the prepared claim. In synchronous mode, the
-// commit that decides about the prepared claim would wait for that worker.
+// Another database never writes its copy of the claims, not even to undo the write before the commit, as it does with the
+// application's global rows (rows without a tenant). Replication would carry the write and its undoing to the home, whose apply
+// worker would wait for the prepared claim. In synchronous mode, where commits wait for another region, the commit that decides
+// about the prepared claim would in turn wait for that worker.
 //
 // A database's copy of the table lacks the claims of its own latest commits, until replication brings them back. Example: tenant 42
 // inserts the slug `summit`, and deletes it before the claim has arrived. So a change names the tenants that have written the value,
@@ -42,6 +43,24 @@ const IS_SERIALIZABLE = `current_setting('transaction_isolation') = 'serializabl
  *
  * `write_claim` and `record_claim` return false if the claim belongs to a tenant of another database, or if a claim that is to be
  * deleted is missing. The fence is the check that this database may write a tenant now, and `meridian.admit` is its entry point.
+ *
+ * The SQL uses these names from other scripts:
+ *
+ * - `claims_for` tells whether this database has a tenant's latest rows, and so decides about its claims.
+ * - `IS_TENTATIVE`: the transaction has written global rows away from the home. Its commit undoes them, and sets `TENTATIVE` to
+ *   `WITHDRAWN`. After that, only a cursor WITH HOLD can still write, which is too late for a claim.
+ * - `meridian.claim_doubt` has a row while a new home may lack claims after a failover. `check_claim_doubts` then refuses the
+ *   write.
+ * - `refuse_for_now` raises an error after which the proxy waits, and runs the transaction again.
+ * - An insert into `meridian.commit_turn` queues the deferred trigger. A SERIALIZABLE transaction that has already made one, but
+ *   has an empty {@link PENDING}, has run RESET ALL. Its earlier pending claims cannot be found, so it is refused.
+ * - `note_duplicate_handling` records whether the write might have survived a duplicate, as with ON CONFLICT. That decides the
+ *   error if the home finds one.
+ * - `HAS_OLD_AGENT`: during an upgrade, the process that sends the changes to the home is still of release 0.7.0. None is merged
+ *   then.
+ *
+ * `take_pending_claims` sends an old image only if it is a claim that the copy has shown (it has a stamp), or if a merged delete
+ * needs its key. A value that was taken and freed again without such an image is not sent at all.
  */
 export const claimWriteSql = (type: KeyType): string => {
   const parameters = `claimed_index text, hashed uuid, is_held boolean, holder ${type}, writer ${type}`

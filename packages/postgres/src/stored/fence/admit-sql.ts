@@ -111,6 +111,18 @@ export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
  * `at_global_commit` replaces `at_commit` on tables that can have global rows, which belong to no tenant. It also records a
  * transaction that has written both kinds of rows, for statistics, and runs the checks for one that a proxy has routed here from
  * another region (`check_visit`, `check_relocated`).
+ *
+ * The SQL also uses these fragments and idioms:
+ *
+ * - `CHECK_ORIGIN` refuses a session with a replication origin, because its writes would reach no other region.
+ * - In a migration, `IS_NOTING` is true if the written rows are to be recorded. The deferred trigger then fires for each row, and
+ *   `NOTE_ROW` records it instead of checking it.
+ * - A nonzero `xmax` means that a later transaction has changed the shard's row. Under REPEATABLE READ or SERIALIZABLE, a second
+ *   read cannot see the new row, so the old one is stale. `locked` is the opening that the loop has locked, or the negated
+ *   layout.
+ * - `lease_end(EARLIEST)` is the earliest end of all leases. While that is in the future, it does not matter which lease a shard
+ *   has.
+ * - `return set_config(...) is null` stores a setting and returns false in one step.
  */
 export const lookUpSql = (type: KeyType): string => `${ORIGIN_SQL}
 
@@ -245,8 +257,8 @@ end $$;`
 /**
  * The signatures of the functions that do the same as `meridian.admit`. `compile.ts` gives them all the same generated body.
  *
- * - `admit_claim` runs inside the trigger of claims, which has its own `search_path`. PostgreSQL would plan each expression of a
- *   shared function again whenever that path differs from the last call, so twice in each transaction.
+ * - `admit_claim` runs inside the trigger that reserves unique values, which has its own `search_path`. PostgreSQL would plan
+ *   each expression of a shared function again whenever that path differs from the last call, so twice in each transaction.
  * - `admit_integer` is for a tenant column of the type `integer`. PostgreSQL would parse a cast to `bigint` in the trigger's
  *   condition again for each statement.
  */
@@ -268,11 +280,14 @@ end $$;`,
     .join('')
 
 /**
- * The entry points of the fence. `admit` is the general version, which `compile.ts` later replaces with a faster one. `gauge` lets the
- * agent and `open_token` read a shard's state. Its parameter is the column `meridian.shard.gate`, a number of the shard that is
- * unrelated to the entries of `meridian.gates`.
+ * The entry points of the fence. `admit` is the general version, which `compile.ts` later replaces with a faster one. `gauge`
+ * reads a shard's state for the agent, and for `open_token`, which tells a proxy whether a tenant may be written now. Its
+ * parameter is the column `meridian.shard.gate`, a number of the shard that is unrelated to the entries of `meridian.gates`.
  *
  * Release 0.4.0 has functions with the same names. So an upgrade runs this script only once no agent of that release can need them.
+ *
+ * `at_commit` has the same steps as `at_global_commit`, without those for global rows. `check_relocated` refuses a transaction
+ * that a proxy has routed here from another region, if it has used unreplicated tables or advisory locks.
  */
 export const entrancesSql = (type: KeyType): string => `
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql stable as $$

@@ -29,12 +29,22 @@ interface Span {
 /**
  * Writes the open shards into `meridian.admit` as constants, which spares writers a query. The constants are only a cache: they never
  * cause a refusal, and are used only while the fence has this version, by transactions whose snapshot includes this compilation.
+ *
+ * In the generated function, `held` is the text of `meridian.gates`, and `tag` is the text with which a tenant's entry there
+ * ends. So it returns at once for a tenant that the transaction has already written. `CHECK_ORIGIN` refuses a session with a
+ * replication origin, whose writes would reach no other region. The fast path is then taken if all of these hold:
+ *
+ * - `calm + version * CALM_STEP_MS` is in the future. The sequence holds the earliest end of a lease minus that product for the
+ *   present version, so the sum is far too low for an older version.
+ * - `held` is short. A transaction with many tenants locks whole shards instead, which `look_up` does.
+ * - The session has not set `meridian.token`, the owner's fencing token that it expects, which `look_up` compares.
  */
 export async function compile(db: Database, { keyType, version }: FenceMirror): Promise<void> {
   const open = await rows<Span & { high: string | null }>(
     db,
     `select low, high, opening, lease from meridian.shard where state = 'open' and low is not null order by start_key`,
   )
+  // Where no open shard follows directly, a span without an opening covers the gap.
   const spans = open.flatMap((shard, at): Span[] =>
     shard.high === null || shard.high === open[at + 1]?.low
       ? [shard]
@@ -72,6 +82,10 @@ end`
 /**
  * PL/pgSQL that finds the span of `tenant`, and admits it if its shard is open. It then returns true for the transaction's
  * first entry in `meridian.gates`, which schedules the check at the commit. Otherwise it falls through to `meridian.look_up`.
+ *
+ * It reads `meridian.calm` again once it has the lock. A change of the shards empties that sequence first, and then looks for
+ * writers' locks. So either the change sees this lock, or this writer sees the change. An entry is `
+ * OPENING/LEASE/VERSION/TENANT;`.
  */
 function searchSql(type: KeyType, version: number, spans: readonly Span[]): string {
   const tenant = `tenant${exactly(type)}`

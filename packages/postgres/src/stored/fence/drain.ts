@@ -23,7 +23,9 @@ import { overdue } from './writing-ms.ts'
 // 3. `drain` then recalls the read leases, by NOTIFY. A read lease is a proxy's short permission to answer reads from a shard.
 //
 // Locks and notifications identify a shard by a number, its opening. A proxy shows by advisory locks of its own which notification it
-// has confirmed last (`PROXY_LOCKS`), and which shards it has stopped reading (`DRAINED_LOCKS`).
+// has confirmed last (`PROXY_LOCKS`), and which shards it has stopped reading (`DRAINED_LOCKS`). A `HeldLock` is a row of
+// `pg_locks`: `kind` is its first key, such as these constants, and `key` its second, here the number of the notification or the
+// opening. `pid` is null for a prepared transaction. A `FenceMirror` is the agent's cache of this database's shards.
 
 export interface DrainOptions {
   /** How long running transactions may go on before their sessions are ended. Default 2 s. */
@@ -64,6 +66,7 @@ export async function giveNotice(
   // A prepared transaction needs no further connection.
   const readWriters = async (): Promise<HeldLock[]> =>
     [...(await writersOf(db, fence, shards)).keys()].filter(({ pid }) => pid !== null)
+  // There is nothing to wait for if every proxy reports within `NOTICE_MS` that it has stopped using the shards.
   if (shards.length === 0 || (await awaitLocks(db, readersOf(shards), NOTICE_MS, signal)).length === 0) return []
   const endMs = performance.now() + graceMs
   const first = await readWriters()
@@ -78,7 +81,9 @@ export async function giveNotice(
     // because sessions that bypass the proxies bring new ones all the time.
     isLastRound = left.length === 0
     if (isLastRound) continue
+    // Only the writers that were there from the start have had the whole grace period.
     if (performance.now() >= endMs) return locksOf(first)(left)
+    // Asks the proxies to start their waiting transactions.
     await db.query(READ_LEASE.admitSql)
     await awaitProxies(db, ROUND_MS)
     signal?.throwIfAborted()
@@ -98,6 +103,8 @@ const ASK_TO_CONFIRM = `n::integer, pg_notify('${READ_LEASE.channel}', 'confirm 
  * run outside a transaction.
  */
 export async function awaitProxies(db: Database, waitMs: number): Promise<void> {
+  // `late` finds the proxies that have not confirmed the new number. `waitSql` runs its last argument, and then polls in the
+  // server.
   const late = `select from pg_locks where ${SHARED_LOCKS} and classid = ${PROXY_LOCKS} and objid::int8 < currval('meridian.recalls')`
   await db.query(waitSql(`not exists (${late})`, waitMs, `perform ${ASK_TO_CONFIRM}; commit;`))
 }
@@ -203,7 +210,9 @@ async function endWriters(
   return ended.size
 }
 
-/** The locks of proxies that may have a read lease on one of the shards. */
+/**
+ * The locks of proxies that may have a read lease on one of the shards, because they have not reported all of them as drained.
+ */
 function readersOf(shards: readonly ShardRow[]): LockFilter {
   const openings = new Set(shards.map(({ opening }) => opening))
   return (locks) => {
@@ -231,6 +240,7 @@ async function recall(db: Database, shards: readonly ShardRow[], { signal }: Dra
   const number = (await value<number>(db, `select ${ASK_TO_CONFIRM}`)) ?? Infinity
   const unconfirmed: LockFilter = (locks) =>
     choose(locks).filter(({ pid, key }) => key < number && readers.some((reader) => reader.pid === pid))
+  // `waitMsOf` adds a margin for clock drift to the length of a read lease.
   await awaitLocks(db, unconfirmed, waitMsOf(READ_LEASE.ms), signal)
 }
 

@@ -47,6 +47,22 @@ export { BASE_LOCKS } from './locks.ts'
  * A row without an id holds tenants that belong to no shard yet, in a database that was adopted with its data. They need no
  * lease. Whenever a shard takes some of them, these rows get the next `layout` number, and a freeze (the pause of new writes
  * before a move) waits for the writers of older layouts.
+ *
+ * The remaining objects are these:
+ *
+ * - In `meridian.shard`, `start_key` and `end_key` are the bounds as Meridian's keys, and `low` and `high` are the same bounds as
+ *   values of the tenant column. `gate` is a number by which `meridian.gauge` reads the shard's opening or the end of its lease.
+ * - The sequence `lease_0` (`EARLIEST`) has the earliest end of all leases. `recalls` numbers the notifications that proxies
+ *   confirm.
+ * - `lease_end` reads a lease sequence. `endsSql` turns the special value for a lease without an end into a time in the year
+ *   9999.
+ * - `open_token` tells a proxy whether a tenant may be written now. `HAS_CAUGHT_UP` delays that while this database may lack
+ *   global rows whose write has already been acknowledged.
+ * - The included scripts add the table of `force-open`, by which an operator grants a lease (`FORCED_SQL`), the checks for
+ *   tenants, global rows and changes of a row's tenant (`lookUpSql` to `UPDATE_OF_SQL`), and the functions that poll the shards
+ *   (`CHANGES_SQL`, `WATCH_SQL`).
+ * - `entrancesSql` defines the general `admit`, which replaces a version that was generated for the present shards
+ *   (`is_compiled`). It is skipped while a fence of release 0.4.0 is in force (`is_old`), which has functions of the same names.
  */
 export function fenceSql(type: KeyType): string {
   const exact = exactly(type)
@@ -160,7 +176,7 @@ create or replace function meridian.admit(tenant ${type}) returns boolean langua
 create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 
-/** The row triggers of a sharded table. PostgreSQL copies them to its partitions. */
+/** The row triggers of a sharded table, which PostgreSQL copies to its partitions. `TENANT_TRIGGERS` check a change of tenant. */
 export const ROW_TRIGGERS = ['meridian_write', 'meridian_delete', ...TENANT_TRIGGERS] as const
 export const TRUNCATE_TRIGGER = 'meridian_truncate'
 
@@ -180,6 +196,8 @@ export function rowTriggerSql(
 ): Partial<Record<(typeof ROW_TRIGGERS)[number], string>> {
   const isGlobal = table.column === NO_TENANT
   const tenant = (row: string): string => `${row}.${quoteName(table.column)}`
+  // `admit_global` checks that this database may write global rows. `admit_row` calls it for a NULL tenant, and otherwise
+  // `admit`. `admit_integer` is `admit` without the cost of a cast.
   const admission = (row: string): string => {
     if (isGlobal) return `meridian.admit_global(${row}.tableoid)`
     if (isNullable) return `meridian.admit_row(${row}.tableoid, ${tenant(row)})`

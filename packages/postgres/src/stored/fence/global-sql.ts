@@ -53,6 +53,22 @@ const SPLIT = 'Write them in two transactions, or move the tenant to the home.'
  * 3. It mixes global rows and a tenant in a way that no replay can help: SQLSTATE 0A000, with the remedy.
  * 4. It has already written another tenant: SQLSTATE 40001, without the field `column`, because it cannot just run elsewhere.
  * 5. It has written nothing yet: SQLSTATE 40001, with the tenant in `column`, so that the proxy can run it at the tenant's owner.
+ *
+ * The SQL uses these names from other scripts:
+ *
+ * - `owns(null)` and `claims_for(null)` test whether the lowest tenant (`homeTenant`) is in a range of this database. Only `owns`
+ *   also counts a range that is closed for writes. `admit` and `admit_claim` refuse a tenant, or add its gate.
+ * - `stays_for_tenant` tells whether the transaction needs a tenant of this database, so that its global writes become tentative.
+ * - `mixed_obstacle` and `transaction_obstacle` return NULL if a two-phase commit is possible, and otherwise the remedy.
+ * - `replay_value` returns the ids and times that a replay must generate again, or NULL if the transaction cannot be replayed. In
+ *   the replay, the setting `MIXED.replayed` has that value. The schema name `MIXED.homeIsMoving` in an error asks the proxy to
+ *   wait.
+ * - `IS_NOTING`: a migration records its rows, for which the trigger must fire at each row.
+ * - The row of `meridian.copy` with the empty key describes the global rows here. Its state is `leading` at their owner.
+ *
+ * `check_relocated` finds what a transaction has used in `pg_locks`. An advisory lock with one key (`objsubid = 1`) is never
+ * Meridian's. A local table with a foreign key is allowed if the transaction has deleted a global row, and so has written a
+ * tombstone (the deleted key, from which each region runs its ON DELETE actions): such an action may have taken the lock.
  */
 export const globalSql = (type: KeyType): string => `${MIXED_ADMISSION_SQL}
 -- Transactions that wrote global rows and a tenant. The table has no key, so writers never block each other. The agent sums

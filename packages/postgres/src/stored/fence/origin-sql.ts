@@ -18,6 +18,9 @@ const MAY_ASK = `has_function_privilege('pg_catalog.pg_replication_origin_sessio
  *
  * The fence needs it both at a write and at the commit, because a session can set and reset its origin inside a transaction.
  * Logical decoding skips a row that was written under an origin, and also a whole transaction that commits under one.
+ *
+ * The first test passes over a login that cannot set up an origin. If the current role may not ask whether the session has one,
+ * `has_origin_as_agent` asks with the privileges of Meridian's own role.
  */
 export const CHECK_ORIGIN = `if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute') then
     if ${MAY_ASK} then

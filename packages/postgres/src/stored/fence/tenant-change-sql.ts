@@ -36,6 +36,20 @@ const HAS_CHILD_TABLES = `to_regproc('meridian.follow') is not null`
  *
  * A global row to which any tenant may refer can get a tenant only if this database owns all tenants (`holds_all`). Otherwise rows in
  * other regions could lose the row that they refer to. The agent, the process that manages the database, sums up the changes.
+ *
+ * The SQL uses these names from other scripts:
+ *
+ * - `owns` tells whether a tenant is in a range (shard) of this database. If neither tenant is, or if one is negative, `admit`
+ *   raises the usual error. `admit_global` is `admit` for global rows, which count as rows of the lowest tenant (`home`).
+ * - `holds_all` takes the shared lock on all shards (`FENCE_LOCKS`), which each move waits for. A shard without an `opening` has
+ *   tenants that were never assigned, and is always writable. If the sequence `narrowed` is above the version that was read, a
+ *   shard has since stopped admitting writers. The row in `meridian.mixed_write` is for statistics, and its `/*;` means all
+ *   tenants.
+ * - `meridian.child_table` lists the child tables. `via` is a child's foreign key column to its parent, and `follow` gives the
+ *   children of a parent row its tenant.
+ *
+ * A subscriber that replicates only the new tenant, and gets no row between the two signals, copies that tenant again. A signal
+ * is deleted at once, because only its insert in the WAL matters.
  */
 export const tenantChangeSql = (type: KeyType): string => {
   const home = `${quoteText(homeTenant(type))}::${type}`
@@ -213,8 +227,8 @@ end $$;
 }
 
 /**
- * The triggers of each table with a tenant column. Triggers fire in name order, and `zz_` must see what all others have
- * set.
+ * The AFTER and the BEFORE trigger of each table with a tenant column. Triggers fire in name order, so the prefix `zz_` lets the
+ * BEFORE trigger see what all others have set.
  */
 export const TENANT_TRIGGERS = ['meridian_tenant', 'zz_meridian_whole'] as const
 
@@ -236,7 +250,10 @@ export function tenantTriggerDefinition(
        when (meridian.will_change(old.tableoid, old.ctid, ${tenants})) execute function meridian.write_whole(${args})`
 }
 
-/** Creates {@link TENANT_TRIGGERS} for every UPDATE, which is safe on any table. `update-of-sql.ts` has the cheaper form. */
+/**
+ * Creates {@link TENANT_TRIGGERS} for every UPDATE, which is safe on any table. They later become the cheaper `UPDATE OF`
+ * triggers, unless a BEFORE trigger of the application could assign the tenant column.
+ */
 export function tenantTriggerSql(table: ShardedTable, command = 'create'): Record<TenantTrigger, string> {
   const create = (name: TenantTrigger): string =>
     `${command} ${tenantTriggerDefinition(name, quoteTable(table), quoteName(table.column))}`

@@ -13,7 +13,9 @@ import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 //
 // In the SQL, `graves` is a JSON array of tombstones. A trial runs the cascade in a subtransaction, and undoes it by raising and
 // catching the SQLSTATE MD010. It sets `meridian.admitted`, which lets it pass the fence, the triggers that refuse writes to tenants
-// that this database does not own. The agent is the process that manages a database.
+// that this database does not own. It also clears `meridian.rows`, which could make its statements skip such tenants' rows.
+// `meridian.owns` tells whether this database owns a tenant, or for NULL, the global rows. The agent is the process that manages
+// a database.
 
 /** SQLSTATE of a cascade whose statement succeeds, and leaves a referring row. */
 export const ROWS_KEPT = 'MD011'
@@ -21,6 +23,8 @@ export const ROWS_KEPT = 'MD011'
 /**
  * Whether PostgreSQL checks the foreign key `fk` before an action can have removed the referring row. It runs the triggers of
  * foreign keys in the order of their creation, and the actions of further tables after all of them.
+ *
+ * So the check comes first unless the key is a deferrable NO ACTION (`a`), or an older key between the same tables has an action.
  */
 const IS_CHECKED_FIRST = `not (fk.condeferrable and fk.confdeltype = 'a') and not exists (select from pg_constraint other
   where (other.conrelid, other.confrelid) = (fk.conrelid, fk.confrelid) and other.confdeltype in ('c', 'n', 'd') and other.oid < fk.oid)`
@@ -85,6 +89,17 @@ export function trialSql(type: KeyType, condition = 'true'): string {
  * `references_to` reads the foreign keys from the catalog, and returns fragments of SQL. With these, `referrers` finds the tenants
  * that still have referring rows, and `cascade` runs one DELETE or UPDATE for each foreign key. The codes of `action` are those of
  * `pg_constraint.confdeltype`: c is CASCADE, n is SET NULL, and d is SET DEFAULT.
+ *
+ * In the fragments, `c` is the referring row, `k` a deleted key, and `p` a row of the parent table. `refers` matches `c` with
+ * `k`. `condition` adds that no parent row has this key again, or for a foreign key with a PERIOD, that the remaining rows no
+ * longer cover the period (`covers`). `cascade` first puts the tenant into `meridian.key` and the application's own setting for
+ * it (`tenant_setting`), where triggers may read it. If several SET NULL or SET DEFAULT keys (`setters`) act on one row, a single
+ * UPDATE resets them all.
+ *
+ * `sweep` and `swept` read the row of `meridian.copy` with the empty key, which describes this database's copy of the global
+ * rows. It is `following` if the copy is complete and gets the home's changes by the subscription `stream`, and has no document
+ * if there is no copy. `changed_ms` is the time of the last change of the ranges (shards) that this database owns.
+ * `has_mark_after` finds a subscription's last heartbeat under the id in its name.
  */
 export const cascadeSql = (type: KeyType): string => `
 -- The cascades that the agent cannot finish. "shown" may leave the region; "whole" has the message of the application too.

@@ -24,10 +24,16 @@ export type DeleterState = 'running' | 'committed' | 'aborted'
 export const hasCommitted = (ticket: string): string =>
   `exists (select from meridian.checked_delete where ticket = ${ticket})`
 
-/** SQL for the ranges whose latest rows this database has, because it owns them. */
+/**
+ * SQL for the ranges of tenants whose latest rows this database has, because it owns them: they are not closed, and their write
+ * lease runs. A row without an id has tenants that no range has taken yet, which need no lease.
+ */
 export const OWNED_RANGES = `meridian.shard where id is null or state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()`
 
-/** SQL for whether an agent that answers checks has run in this database. An agent of 0.7.0 answers none. */
+/**
+ * SQL for whether an agent that answers checks has run in this database. Such an agent draws the first ticket when it starts.
+ * During an upgrade, the agent may still be of release 0.7.0, which answers none.
+ */
 const HAS_CHECKER = `pg_sequence_last_value('meridian.check_tickets') is not null`
 /** What such an agent runs when it starts. */
 export const START_CHECKER = `select nextval('meridian.check_tickets'); delete from meridian.checked_delete`
@@ -47,6 +53,19 @@ const FAMILY = `(select fk.conrelid union select relid::oid from pg_partition_tr
  *
  * From that lock and that row, `await_deleter` tells the agent how the transaction has ended. `guard_period` is a separate check for
  * temporal foreign keys (PERIOD), which the triggers of `tombstone-sql.ts` call.
+ *
+ * `may_be_refused` follows the foreign keys from the deleted rows through all ON DELETE CASCADE actions (`reached`). The delete
+ * can fail if one of these keys:
+ *
+ * - has NO ACTION or RESTRICT (`a`, `r`), or belongs to a global table;
+ * - fires a trigger or a rule of the application;
+ * - resets a column that is NOT NULL, has a domain type, is in a partitioned table, or gets a default. The same holds if anything
+ *   but a view or a plain non-unique index depends on the column, such as another constraint.
+ *
+ * In `check_at_owners`, the owned ranges cover all tenants if each starts where the one before ends, and one has no end.
+ * `guard_period` does nothing if this database owns or fully replicates every tenant (`coverage` is `owner` or `complete`),
+ * because it then has all referring rows. `keeps` tests that an update leaves the key unchanged, and that the new period contains
+ * the old one.
  */
 export const REFERENCE_CHECK_SQL = `
 create sequence if not exists meridian.check_tickets as integer cycle;

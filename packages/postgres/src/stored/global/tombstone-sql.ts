@@ -30,6 +30,7 @@ const REFERRING = `pg_trigger join pg_constraint c on c.oid = tgconstraint
       and tgrelid = any(array(select pg_partition_ancestors(part)::oid) || part::oid) and confrelid = tgrelid and conparentid = 0
       and not exists (select from meridian.listed_table t
                       where t.relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '${NO_TENANT}')`
+/** Function options that make the queries of the catalog use index lookups. */
 const FROM_CATALOG = `language plpgsql stable ${BY_INDEX} set enable_hashjoin = off set enable_mergejoin = off`
 
 /**
@@ -42,6 +43,21 @@ const FROM_CATALOG = `language plpgsql stable ${BY_INDEX} set enable_hashjoin = 
  * 3. `at_burial`, at the commit, asks the other owners whether their cascades would fail, and tries them on the local replicas.
  *
  * `guard_keys` is a separate trigger for INSERT and UPDATE. It refuses to change or reuse a key that other regions may refer to.
+ * Both are allowed if this database owns every tenant. `holds_all` tests that, and keeps the tenants here until the commit.
+ *
+ * During the actions, `meridian.rows` is `cascade DEPTH STAND_IN FORMER_VALUE`, which `end_cascade` parses into `said`. The
+ * trigger depth tells it whether the value is from its own `begin_cascade`, and `-` means no stand-in. The SQL also uses these
+ * names:
+ *
+ * - `mark_cascade` notes which tenants the actions write, so that the statistics of writes to both global rows and tenants omit
+ *   them.
+ * - `guard_period` refuses to remove or shorten the period of a key with WITHOUT OVERLAPS, if this database lacks tenants that
+ *   can refer to it.
+ * - `HAS_GATE`: the transaction has written under a lease, the time-limited right to write. `check_gates` fails if that has
+ *   ended.
+ * - `references_to` returns fragments of SQL that find the rows which refer to a key. The actions c, n and d are CASCADE, SET
+ *   NULL and SET DEFAULT.
+ * - The SQLSTATE MD010 is raised and caught only to undo an insert.
  */
 export const TOMBSTONE_SQL = `
 create table if not exists meridian.tombstone (relation text collate "C", key jsonb, primary key (relation, key));

@@ -10,7 +10,7 @@ import { IS_RELAYED, IS_TENTATIVE, PLAN_ONCE, RECORD_TRIGGER } from './protocol.
 
 // Decides what happens when a transaction writes global rows (such as users) in a database other than the home, which owns
 // them. If the transaction also needs a tenant of this database, it is a mixed transaction, and the write is accepted
-// tentatively: at the commit it is undone here, and sent through the proxy to the home in a two-phase commit (`protocol.ts`).
+// tentatively: at the commit it is undone here, and sent through the proxy to the home in a two-phase commit.
 // Otherwise the fence (the triggers that refuse writes to tenants that a database does not own) refuses it, and the proxy
 // replays the transaction: it runs the statements again at the home.
 //
@@ -26,6 +26,18 @@ import { IS_RELAYED, IS_TENTATIVE, PLAN_ONCE, RECORD_TRIGGER } from './protocol.
  * - `replay_value` serves the opposite case: a transaction that has written only global rows turns out to need another region's
  *   tenant. It returns the text with which the proxy replays the transaction there, or NULL if that is not possible. The text has the
  *   ids and times that defaults have generated so far, because the application may have seen them.
+ *
+ * `stays_for_tenant` says no for a session that is not relayed, and at the home (`owns(null)`). Otherwise it says yes if:
+ *
+ * - the proxy replays the transaction here because it has turned out to need a tenant of this database
+ *   (`IS_REPLAYED_GLOBAL_WRITE`);
+ * - or there is no obstacle, and the home could not repeat the transaction (`IS_REPLAYED_TO_STAY`), or it has a gate, or it has
+ *   locked rows in a table whose rows all have a tenant.
+ *
+ * In `mixed_obstacle`, a standby name with `meridian_` means synchronous mode, in which commits wait for another region.
+ * `RECORD_TRIGGER` is the trigger that records tentative writes. The setting `meridian.globals` lists the OIDs of the global
+ * tables that the transaction has written. Each entry of `meridian.generated` has the start time of its statement at index 2.
+ * `replay_value` omits those of the running statement, whose results the application has not seen.
  */
 export const MIXED_ADMISSION_SQL = `
 -- The keys that protect requests on their way through the proxy: see signing-sql.ts. The agent creates and replaces them.

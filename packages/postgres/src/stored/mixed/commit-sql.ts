@@ -31,7 +31,7 @@ import { isSameSignature, requestIdSql, SIGNING_SQL } from './signing-sql.ts'
 // 3. The origin's agent calls `prepare_mixed` at the home, which also inserts a receipt as proof of a later commit there.
 //    The agent prepares that transaction, and stores the result as the vote.
 // 4. `await_vote` sees the vote, and the origin commits with a decision row. `decision_for` then tells the agents to commit
-//    at the home too, and `await_mixed` gives the proxy the outcome. `protocol.ts` has the constants, such as `MIXED`.
+//    at the home too, and `await_mixed` gives the proxy the outcome, such as `committed` or `aborted`.
 
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 /** The length of a request's part in one notice. */
@@ -67,6 +67,32 @@ function firstTenantSql(type: KeyType): string {
  *
  * The fence is the check that a database may write a tenant: `admit` runs it for a write, and `check_gates` repeats it at the commit.
  * A tombstone is a global row with the key of a deleted one, from which other regions run their ON DELETE actions.
+ *
+ * A request is a JSON document. `changes` has the old and the new version of each changed row, `referenced` the global rows to
+ * which their foreign keys refer, and `nonce` makes its id, a digest of the text, unique. `seal_request` encrypts and signs it,
+ * because it passes through the application's session, and `open_request` reverses that. The last notice has the id as its column
+ * name.
+ *
+ * If the home refuses, its error is stored as the `refusal`. The vote is then `retry` for a transient error or a duplicate, and
+ * otherwise `no`. A transaction whose snapshot hides the refusal chooses its error by that vote. `retry_duplicate` turns a
+ * duplicate into SQLSTATE 40001 if the write might have survived it, as with ON CONFLICT. `raise_conflict` always raises 40001.
+ *
+ * `prepare_mixed` takes these steps at the home:
+ *
+ * 1. It refuses a request that this server cannot commit in two phases (`mixed_obstacle`), or that changes a row which is not
+ *    global.
+ * 2. It admits the transaction to the lowest tenant, which stands for the global rows, and applies the changes. If commits of any
+ *    database wait for another region (`HAS_SYNCHRONOUS`), it waits only briefly for locks, to break deadlocks that span regions.
+ * 3. `check_claim_doubts` refuses claims while this home may lack some after a failover. `durable` keeps the transaction from
+ *    waiting for another region.
+ * 4. The changes were applied without triggers, so it checks the foreign keys itself: the referenced rows must exist, and no row
+ *    owned here may refer to a removed key without an ON DELETE action (`acts`). If a global row still awaits such an action, the
+ *    origin has not seen that row, and must retry.
+ * 5. `name_mixed` replicates the request's id with the rows, so that a standby can tell later to which request they belong.
+ *
+ * `mixed_forgotten` serves a new home after a failover, which recovers lost claims from the stored requests. The sequence tells
+ * it whether requests that it needs have already been deleted. `HAS_OLD_AGENT` holds during an upgrade from release 0.7.0, whose
+ * requests have another signature, and need the field `parents` in place of `referenced` (`FOR_OLD_HOME`).
  */
 export const mixedCommitSql = (type: KeyType): string => `
 -- The mixed transactions of this database that have reached their commit. "vote" is yes, retry or no. With a yes, "gid" is

@@ -18,7 +18,14 @@ const IS_GENERATED = `coalesce(nullif(typbasetype, 0), atttypid) = any('{int2,in
       and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), typdefault, '') ~* '(nextval|now|timestamp|random[a-z0-9_]*|uuid[a-z0-9_]*)[(]|current_timestamp|localtimestamp')
       and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select')`
 
-/** The script is idempotent. The function runs with the writer's privileges, and sets only columns that the writer could. */
+/**
+ * The script is idempotent. The function runs with the writer's privileges, and sets only columns that the writer could.
+ *
+ * A note is the JSON array `[digest, generated values, start time of the statement]`. `noted` has the notes of this attempt, and
+ * `earlier` the unused ones of the attempt before, which the setting holds in hex after an `x`. A note that has been used is
+ * removed, so that equal rows get their values in order. `SEVERAL_GATES` matches more than one gate, which means that a tenant
+ * was written.
+ */
 export const GENERATED_SQL = `
 create or replace function meridian.keep_generated() returns trigger language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare

@@ -22,7 +22,7 @@ export const MIXED = {
   relayed: 'meridian.relayed',
   /**
    * A setting in a transaction that has written global rows, and is replayed in another database. Its value comes from
-   * {@link MIXED.replayValueSql}.
+   * {@link MIXED.replayValueSql}, and has the ids and times that the first attempt has generated, so that the replay reuses them.
    */
   replayed: 'meridian.replayed',
   /** Another value of that setting: the home could not repeat the transaction, so its global writes are tentative if possible. */
@@ -57,9 +57,12 @@ export interface MixedRefusal {
 }
 
 /**
+ * How a mixed transaction has ended.
+ *
  * - `replicated`: both databases have committed, and all regions with sessions have the global rows.
  * - `committed`: both have committed.
- * - `unsure`: both have committed, but the home had no lease. If it was taken over, it lists the global rows as lost.
+ * - `unsure`: both have committed, but the home's write lease had ended. If another region has taken over meanwhile, the former
+ *   home lists the global rows among the transactions that the failover has lost.
  * - `aborted`: neither commits.
  * - `lost`: the origin has committed, but the home has not, and the global rows are in the list of lost transactions.
  */
@@ -75,15 +78,16 @@ export const IS_RELAYED = `current_setting('${MIXED.relayed}', true) = 'on'`
 /** The trigger that records tentative writes. By its name it fires after `meridian_write`, which makes a write tentative. */
 export const RECORD_TRIGGER = 'meridian_written'
 
-/** SQL for the table of `change`, one of the changes of a request. */
+/** SQL for the table of `change`. The JSON `document` of a request has an array `changes`, with one such item for each row. */
 export const RELATION_OF_CHANGE = `format('%I.%I', change ->> 'schema', change ->> 'table')::regclass`
 /** A JSON path from the document of a request to those of its changes that are claims of unique values. */
 export const CLAIM_CHANGES = `'$.changes[*] ? (@.schema == "meridian" && @.table == "claim")'`
 /** SQL: the document of a request changes nothing but claims. */
 export const HAS_ONLY_CLAIMS = `jsonb_path_query_array(document, ${CLAIM_CHANGES}) = document -> 'changes'`
 /**
- * SQL: all changes of this request are claims that the home accepts even if the origin's replica of them was outdated (see
- * `../claims/write-sql.ts`). So the commit need not wait until the origin has replicated them.
+ * SQL: all changes of this request are claims that name the tenants that have written the value (`writers`). The home accepts
+ * such a change even if the origin's replica of the claim was outdated. So the commit need not wait until the origin has
+ * replicated it.
  */
 export const IS_MERGED = `not jsonb_path_exists(document, '$.changes[*] ? (!exists(@.writers))')`
 
@@ -97,7 +101,10 @@ export const VOTE_MS_MAX = 10_000
 /** Both keys of the advisory lock that a mixed transaction holds from its request to its end. */
 export const runningLock = (id: string): string => `${BASE_LOCKS + 40}, hashtext(${id}::text)`
 
-/** SQL for the node from which this database gets its global rows. NULL at the home. */
+/**
+ * SQL for the node from which this database gets its global rows. NULL at the home. The row of `meridian.copy` with the empty key
+ * names the subscription (stream) that brings these rows, and `meridian.stream` has its source.
+ */
 export const HOME_NODE = `(select s.document ->> 'source' from meridian.copy c join meridian.stream s on s.name = c.stream where start_key = '')`
 
 /** Function attributes under which a value has the same text in every session, and is read back unchanged. */

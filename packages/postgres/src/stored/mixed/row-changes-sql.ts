@@ -19,8 +19,8 @@ import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
 //     change:    old {id: 7, name: A}, new {id: 7, name: C}
 
 /**
- * The script is idempotent. Images must have the same text in every session, so the functions need `FIXED_SETTINGS`, which their
- * callers set. In the SQL, `root` is a table, or the partitioned table of a partition.
+ * The script is idempotent. Images must have the same text in every session, so the functions need `FIXED_SETTINGS` (time zone,
+ * date style and the like), which their callers set. `root` is a table, or the partitioned table of a partition.
  *
  * - `record_tentative` ignores rows that have a tenant. Its insert into `meridian.commit_turn` queues the deferred trigger that calls
  *   `commit_mixed`. After that call, only a cursor WITH HOLD can still write, which is refused. `note_duplicate_handling` records
@@ -28,10 +28,14 @@ import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
  * - `net_changes` adds up the signs of equal images, so that intermediate versions cancel out (`summed`). It then pairs the removed and
  *   the added image of each key (`paired`). In a table without a key, each remaining image is a delete or an insert of its own. If all
  *   images of a key cancel out and the row exists, the result is an update that changes nothing.
- * - `removed_keys` runs at the home, which then looks for rows that still refer to these keys.
+ * - `removed_keys` runs at the home, which then looks for rows that still refer to these keys (`meridian.referrers`).
  * - `apply_changes` calls the row before a change `was`, and the row after it `becomes`. It finds and locks a row by its key and its
  *   whole image, and writes only the columns that differ. Changes of claims, the global rows that reserve unique values, go to
  *   functions of their own (`../claims/`). Only they can have `writers`, the tenants that have written the value.
+ *
+ * The commit sets `TENTATIVE` to `WITHDRAWN` when it undoes the writes. `meridian.listed_table` has the tenant column of each
+ * replicated table, which is '' if all its rows are global, so that no image has such a field. The fence is the set of triggers
+ * that check the ownership of written rows. In `key_condition`, strategy 3 of a B-tree operator family is its equality.
  */
 export const ROW_CHANGES_SQL = `
 -- The images that running transactions have removed (-1) or added (1). No row is ever committed.

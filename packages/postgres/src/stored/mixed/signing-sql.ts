@@ -2,7 +2,7 @@ import { xorSql } from '../../db/password-logs.ts'
 import { PLAN_ONCE } from './protocol.ts'
 
 // Encrypts and signs a request: the changes to global rows (such as users) that one database, the origin, sends to the database
-// that owns them, the home, in a two-phase commit (`protocol.ts`). A request passes through a session of the application, but
+// that owns them, the home, in a two-phase commit. A request passes through a session of the application, but
 // has whole rows, and the home applies it with the privileges of Meridian's own role. So the application must neither read nor
 // forge it. Both steps use HMAC-SHA-256 (RFC 2104), which needs no extension, each with a key of its own that is derived from
 // `meridian.mixed_secret`.
@@ -22,7 +22,11 @@ export const requestIdSql = (body: string): string => `encode(substr(sha256(${bo
 /** SQL for the comparison of two signatures. They are hashed again, so that its duration shows nothing about the right one. */
 export const isSameSignature = (a: string, b: string): string => `sha256(${a}) = sha256(${b})`
 
-/** The script is idempotent. */
+/**
+ * The origin calls `seal_request` in the committing transaction, and `open_request` when the proxy hands the request back on
+ * another connection. That tries the earlier keys too, because the key may have been replaced in between. The script is
+ * idempotent.
+ */
 export const SIGNING_SQL = `
 create or replace function meridian.xor(a bytea, b bytea) returns bytea language plpgsql immutable as $$
 begin

@@ -50,9 +50,13 @@ const breach = ({ message }: TableAssumption): string =>
   `case when c.oid is null then 'a listed table ' else format('the table %s ', ${shownName('c')}) end
      || format(${quoteText(message)}, c.oid::regclass)`
 
+/** The assumptions about tables whose breach can make copies differ. `isBroken` is the SQL condition for a breach. */
 const ENDANGERING = Object.values<TableAssumption>(TABLE_ASSUMPTIONS).filter((each) => each.endangersCopies)
 
-/** A cheap digest that changes with any catalog row that the full check reads. Temporary tables do not count. */
+/**
+ * A cheap digest that changes with any catalog row that the full check reads. Temporary tables do not count, and OIDs up to 16383
+ * are PostgreSQL's own. It also includes the subscriptions that are told to skip a transaction (ALTER SUBSCRIPTION ... SKIP).
+ */
 const CATALOG = `${versionsOf(
   `pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'`,
   'pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)',
@@ -71,10 +75,27 @@ const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format($
  * 2. It looks for a breach (`lasting`).
  * 3. It compares `table_states` with the states in `meridian.seen`, and stores the new ones. `change_of` judges each difference. If a
  *    table has a new file, the age of its rows tells a rewrite from a harmless VACUUM FULL. A locked table is left to the next check.
- * 4. It stores a doubt in the field `unproven` of this database's copies (`../state.ts`), and returns it. The mark of the same
+ * 4. It stores a doubt in the field `unproven` of this database's rows of `meridian.copy`, and returns it. The mark of the same
  *    transaction carries it to the databases that replicate from this one.
  *
- * `meridian.stamp` has the fingerprints of Meridian's publications, whose manual changes count too.
+ * A table's state has a digest of its columns, the labels of its enums, and for the table and each partition (`PARTS`), its file,
+ * its tablespace and a digest of Meridian's triggers. `TRIGGER_VERSION` is a trigger's `xmin`, unless Meridian itself has altered
+ * it. `too_early` is the trigger that refuses writes to a new column during a schema change.
+ *
+ * Manual changes of Meridian's publications count too. `found_as` is a publication's present fingerprint. In `meridian.stamp`,
+ * `own` is the one that Meridian left, and `other` the last one that somebody else left. So the CASE changes only with a manual
+ * change.
+ *
+ * In `change_of`, `horizon` is the age of the oldest transaction at the last check. A row with a greater age proves that the
+ * table was not rewritten. A negative `reltuples` means that no command has counted the rows, as after TRUNCATE. A new partition
+ * whose columns were written by the same command as its system column `ctid` (`attnum` -1) was created as a partition, not
+ * attached.
+ *
+ * `doubt` also marks copies without a stream: those that no longer change (`sealed`), and those of this owner (`leading`) whose
+ * writes have stopped, as for a move (they have a `barrier`). `since` is the version of the copies at which the doubt arose.
+ *
+ * `SEQUENCE_SQL` and `PULSE_SQL` are separate scripts. They track the application's sequences, and compute digests for other
+ * checks.
  */
 export const CHANGES_SQL = `
 -- The state of each table at the last check, or as a migration has left it. Two values of relation are placeholders:

@@ -20,10 +20,13 @@ export const FOLLOW_OPTIONS = `returns trigger language plpgsql
 /** The line in the body of `meridian.follow_parent` that a copy replaces with its static SQL. */
 export const COMPILED_MARK = '-- A copy has its compiled part here.'
 
-/** SQL for the name of a row of `pg_proc`. For a numbered copy, it is that of the original function, such as `follow_parent`. */
+/**
+ * SQL for the name of a row of `pg_proc`. For a numbered copy, it is that of the original function, such as `follow_parent`. The
+ * triggers that reserve unique values (`claim_row`, `claim_values`) have such copies too.
+ */
 export const ORIGINAL_NAME = `regexp_replace(proname, '(?<=^follow_parent|^claim_row|^claim_values)_[0-9]+$', '')`
 
-/** SQL: the table has a trigger that runs a copy. */
+/** SQL: the table's trigger that fills the tenant column, `zz_meridian_via`, runs a copy. */
 export const hasCopySql = (table: string): string =>
   `exists (select from pg_trigger join pg_proc f on f.oid = tgfoid where tgrelid = ${table} and tgname = 'zz_meridian_via' and ${IS_COPY})`
 
@@ -31,12 +34,16 @@ const IS_COPY = `pronamespace = to_regnamespace('meridian') and proname ~ '^foll
 const ORIGINAL = `pg_proc where oid = to_regproc('meridian.follow_parent')::oid`
 const SAME_NAMES = 'set search_path = pg_catalog, pg_temp set quote_all_identifiers = off'
 
-/** An always true condition. An expression with it is parsed again when the child changes, so a column may get another type. */
+/**
+ * An always true condition that makes an expression depend on the child table. PostgreSQL then parses the expression again when
+ * that table changes, so the expression still works after a column has got another type.
+ */
 const WATCHES_CHILD = `'%1$s'::regclass is not null`
 
 /**
  * The static SQL of a copy. It returns the row if its tenant is right or can be filled in, and otherwise falls through to the generic
- * code. `own` is the tenant that the row has, and `wanted` is that of its parent.
+ * code. `root` is the written table, `own` is the tenant that the row has, and `wanted` is that of its parent. An UPDATE that
+ * changes neither the tenant nor the `via` column needs no lookup.
  *
  * The arguments of `format` are: 1 the OID of the child, 2 that of the parent, 3 the guard, 4 the tenant column, 5 the `via` column,
  * 6 the lookup, and 7 whether the key has one column. `pg_relation_is_updatable` locks the parent for a moment, which makes the
@@ -70,6 +77,11 @@ const quoted = (name: string): string => `concat('"', replace(${name}, '"', '""'
  * The guard calls `names_of`, which is declared immutable, so it runs once for each plan. PostgreSQL plans again when a
  * table changes that a constant of the type `regclass` names. The result outlasts the transaction, so it must not come
  * from a snapshot: `pg_identify_object` reads the present catalog.
+ *
+ * In `child_branch`, `parent_link` describes the child's foreign key: its `name`, the `parent` table, the parent's `tenant`
+ * column, and the condition `matches`, which finds the parent row `p`. `is_split` means that the parent is partitioned, and the
+ * lookup then runs by EXECUTE. `objects` lists what the static SQL names: the foreign key, its operators, and the columns of both
+ * tables.
  *
  * @param children for `from`: each row `c` of `meridian.child_table`, with its tenant column `t` and its `via` column `v`
  */

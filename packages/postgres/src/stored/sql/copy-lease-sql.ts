@@ -33,18 +33,22 @@ export interface CommitProgress {
 export interface CopyStatus {
   /** Whether the checks of this database are on. */
   readonly isOn: boolean
-  /** Whether they are on for sessions that name a tenant too. The schema of 0.6.0 does not report it. */
+  /** Whether they are also on for sessions that have set a tenant. The schema of 0.6.0 does not report it. */
   readonly checksNamed?: boolean
   /**
+   * How much of all tenants the database has:
+   *
    * - `owner`: its fence has every range. `ageMs` is 0 if all are open under a lease.
-   * - `complete`: it follows the owners of the others.
+   * - `complete`: it owns some ranges or none, and replicates all the others from their owners.
    * - `coming`: it has, or is getting, rows of every range, but some copy does not follow its owner now.
    * - `absent`: it keeps no copy of some range, or has set a tenant aside because it cannot apply one of its rows.
    */
   readonly state: 'owner' | 'complete' | 'coming' | 'absent'
   /** In the states `owner` and `complete`: the database has every commit that is older than this. */
   readonly ageMs: number | null
-  /** Proxies may rely on that age for the default `max_age`, and writers wait for them. */
+  /**
+   * A copy lease is granted: the proxy may read until the age reaches `COPY_LEASE.ageMs`, and writers elsewhere allow for that.
+   */
   readonly isLeased: boolean
   /** Whether no copy lease runs, and no later one will lack a commit from before this poll. */
   readonly isUnread: boolean
@@ -108,6 +112,20 @@ const covers = (condition: string): string => `(
  *    `isUnread` instead. It then sets `copy_outdated_at`, so that no lease is granted until the copy has caught up with this moment.
  *
  * `find_tenant` is not about leases: it runs the queries with which a proxy looks up the tenant of a row.
+ *
+ * The SQL uses these names from other scripts:
+ *
+ * - A `steady` stream is the permanent one from a source. `meridian.mark` has each stream's last mark, in the row with an empty
+ *   `shard` whose `term` is the id in the stream's name. `meridian.proof` has the last receipt under the same id.
+ * - `is_sound` tells whether a stream has all tables, and has skipped nothing. Only then does its echo count.
+ * - The first test in `echoes`, with `CALM`, is a cheap proof that no write lease has ended. `declare_unread` adds a key that
+ *   tells the other databases that no session has used this one for a while, so that writes of rows without a tenant need not
+ *   wait for it.
+ * - In `coverage`, a range `counts` if it is an open shard, has tenants that no shard has taken yet (no `id`), or is a complete
+ *   copy that gets its owner's changes (`following`) and is not suspected to differ (`unproven`). A copy with a `refusal` has
+ *   stopped at a row that it cannot apply, and is left out. A sealed copy is one that no longer gets changes.
+ * - An insert into `meridian.signal` is a message to all subscribers. Only its WAL record matters, so the row is deleted at once.
+ *   `durable` makes the commit wait for the disk, but not for another region.
  */
 export const COPY_LEASE_SQL = `
 -- Only a new installation begins with the checks on. has_agent: an agent that waits before a purge has run here.

@@ -1,8 +1,8 @@
 import { KEY_BYTES_MAX } from '@meridian/topology'
 import { BASE_LOCKS } from '../fence/fence-sql.ts'
 
-// Defines the table `meridian.copy`, which maps ranges of tenant keys to copies. A copy is a JSON document (`Copy` in `../state.ts`)
-// that says what this database's rows of the range are: owned here, replicated by a certain subscription (stream), or outdated.
+// Defines the table `meridian.copy`, which maps ranges of tenant keys to copies. A copy is a JSON document that says what this
+// database's rows of the range are: owned here, replicated by a certain subscription (stream), or outdated.
 //
 // Both apply workers and the agent, the process that manages the database, change the table. The agent plans from what it has read
 // earlier, and must not overwrite a later change of a worker. So it writes through `put_copies`, which fails in that case.
@@ -23,6 +23,9 @@ export const BY_INDEX = 'set enable_seqscan = off set enable_bitmapscan = off se
  * The table and its functions. A row applies from its key up to the next row's key, and a row without a document means no
  * copy. Each change gets the next version, under a lock that is held until the commit. So a reader asks only for later
  * versions, and a writer can check that it has seen the last one.
+ *
+ * `put_copy` first extends the range downwards if the row `below` has the same document. At the end `b`, it either merges with an
+ * equal row `above`, or inserts a row that lets the old copy continue from `b`. It then replaces all rows in between with one.
  */
 export const COPY_SQL = `
 create table if not exists meridian.copy (start_key bytea primary key, document json);
@@ -80,7 +83,10 @@ begin
 end $$;
 `
 
-/** SQL for a table's column list in a publication. NULL unless a schema change still hides a new column from replication. */
+/**
+ * SQL for a table's column list in a publication. It is NULL unless `meridian.hidden` lists a column of the table. A schema
+ * change lists a new column there to keep it out of replication for a while.
+ */
 export const columnListSql = (relation: string): string => `(
   select coalesce('(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where h.number is null) || ')', '')
   from pg_attribute left join meridian.hidden h on h.relation = attrelid and h.number = attnum

@@ -24,10 +24,20 @@ import { NOTE_RESTART, WORKER_RESTART_SQL } from './worker-restart-sql.ts'
 export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hashtext(${stream})`
 
 /**
- * The guard's functions. `own` is the name of the subscription whose worker runs them. A session in replica mode that is no
- * such worker gets the ordinary check that this database owns the tenant (`replica-write-sql.ts`). A row without a tenant
- * counts as one of `homeTenant`, the lowest tenant. The source list is a worker's cache of `meridian.copy`
- * (`source-list-sql.ts`).
+ * The guard's functions. `own` is the name of the subscription whose worker runs them. A row without a tenant counts as one of
+ * `homeTenant`, the lowest tenant. `skips` takes the first of these cases that fits:
+ *
+ * 1. The tenant is the last one that this transaction has accepted. The prefix `=` in `meridian.accepted` tells an empty tenant
+ *    from an empty setting. `set_config(...) is null` stores the setting, and is always false, so the row is applied.
+ * 2. The session is in replica mode, but is no worker of Meridian (`own` is a dash). `admit_replica` runs the ordinary check that
+ *    this database owns the tenant.
+ * 3. The source list, the worker's cache of the ranges that its stream writes, is still valid and has the tenant. The row is
+ *    applied.
+ * 4. Otherwise `is_source` reads `meridian.copy`, and renews the list if it is outdated (`list_sources`).
+ *
+ * `NOTE_RESTART` records where a restarted worker has resumed, so that a failover can list any transactions that it has skipped.
+ * `own_stream` detects a promotion or a restore by comparing the server's WAL timeline with the one on which the stream got its
+ * slot. The included scripts define these helpers, and `drop_row`.
  */
 export const guardSql = (type: KeyType): string => `${WORKER_RESTART_SQL}${SOURCE_LIST_SQL}
 -- The name of the subscription that this process works for, if Meridian has created it. Otherwise a dash.
