@@ -40,7 +40,7 @@ export const standsStill = (copy: Copy): boolean =>
 /** Whether this database could begin to write the copy as it is: its rows count, and no stream changes them. */
 export const isAtRest = (copy: Copy): copy is StillCopy | Ownership => copy.state !== 'void' && !hasStream(copy)
 
-/** Whether the copy's rows stay until an operator drops the quarantine. */
+/** Whether the copy's rows stay until an operator drops the quarantine, because they may be the last copy of some writes. */
 export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.state === 'void' && copy.isKept === true)
 
 /** Whether the copy receives or sends changes, or may do so again without being copied anew. */
@@ -64,12 +64,16 @@ export const ownMark = (state: Overview): Mark | undefined => state.marks.find((
 /** An agent sends several marks a second, so it counts as gone after this long without one. */
 const SILENT_MS = 5_000
 
+/** Whether the database's agent is running. `wallMs` is when a mark was sent, and `nowMs` when the state was read. */
 export const hasAgent = (state: Overview): boolean => state.nowMs - (ownMark(state)?.wallMs ?? 0) < SILENT_MS
 
 export const streamOf = (state: Overview, name: string): Stream | undefined =>
   state.streams.find((stream) => stream.name === name)
 
-/** Whether the stream's source has a publication and a row filter for this stream alone. */
+/**
+ * Whether the stream's source has a publication and a row filter for this stream alone, as for an initial copy. `oldPublication`
+ * is set in a stream that release 0.4.0 has created.
+ */
 export const hasOwnFilter = ({ kind, oldPublication }: Stream): boolean =>
   kind !== 'steady' && oldPublication === undefined
 
@@ -85,19 +89,28 @@ export const filterOf = (state: DatabaseState, publication: string): Filter | un
 export const filterFor = (state: DatabaseState, reader: NodeId): Filter | undefined =>
   filterOf(state, steadyPublication(reader))
 
+/** Whether the publication exists, and has exactly the replicated tables (`current`). */
 export const isPublished = ({ publications }: Overview, publication: string): boolean =>
   publications.some(({ name, current }) => name === publication && current)
 
+/** The slot with this name, unless PostgreSQL has removed WAL that it needs (`lost`). */
 export const usableSlot = (state: Overview, name: string | undefined): Slot | undefined =>
   state.slots.find((slot) => slot.name === name && !slot.lost)
 
-/** The LSN from which on a copy at this position may lack commits. */
+/**
+ * The LSN from which on a copy at this position may lack commits. `restarts` are the apply worker's restarts since the last mark.
+ * Each may have skipped commits, so the LSN before the first one counts.
+ */
 export const firstMissingLsn = ({ lsn = 0, restarts }: Pick<Position, 'lsn' | 'restarts'>): number =>
   restarts?.[0]?.fromLsn ?? lsn
 
-/** A slot that has every commit of the database's own writes that a copy at this position may lack. */
+/**
+ * A slot that has every commit of the database's own writes that a copy at this position may lack. The retention slot comes
+ * first: it has no subscriber, and only keeps WAL for this purpose.
+ */
 export function slotReaching(state: Overview, position: Position): Slot | undefined {
   const [lsn, { boot }] = [firstMissingLsn(position), position]
+  // LSNs from a server with another system identifier, as before a restore from a dump, mean nothing here.
   if ((state.boots.find(({ id }) => id === boot)?.system ?? state.system) !== state.system) return undefined
   const own = [
     ...(state.retentionSlot ? [state.retentionSlot] : []),
@@ -108,6 +121,7 @@ export function slotReaching(state: Overview, position: Position): Slot | undefi
 
 /** The present position of a copy. While its rows change, the last mark is newer than the stored position. */
 export function positionOf(state: Overview, copy: FilledCopy): Position {
+  // A `fetching` copy is being copied from rows that no longer change, so its stored position holds too.
   if (standsStill(copy) || copy.state === 'fetching' || copy.position.barrier !== undefined) return copy.position
   const mark = hasStream(copy) ? markOf(state, copy.stream) : ownMark(state)
   if (mark === undefined) return copy.position
@@ -125,15 +139,18 @@ export function hasInItsPast(
   writer: Overview,
   { boot, wallMs, lsn = 0 }: Pick<Position, 'boot' | 'wallMs' | 'lsn'>,
 ): boolean | undefined {
+  // Positions that release 0.4.0 has stored name no boot.
   if (!boot) return true
   const known = writer.boots.find(({ id }) => id === boot)
   // No agent has recorded the server's present boot yet, or this state was read before the position was written.
   if (writer.standing === 'unrecorded' || (known === undefined && writer.nowMs < wallMs)) return undefined
+  // A restore removes later boots, and cuts the last one short: `endedMs` and `endedLsn` say where it ends in the restored data.
   return known !== undefined && wallMs <= (known.endedMs ?? Infinity) && lsn <= (known.endedLsn ?? Infinity)
 }
 
 /**
- * Whether the owner was restored from a backup and refuses writes for that reason, and this copy has writes that it has lost.
+ * Whether the owner was restored from a backup and refuses writes for that reason (`behind`), and this copy has writes that it
+ * has lost. `owner` is a string or undefined if it could not be polled.
  */
 export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
   typeof owner === 'object' && owner.standing === 'behind' && hasInItsPast(owner, positionOf(local, copy)) === false
@@ -146,8 +163,10 @@ export const freezesOf = (state: Overview, stream: Stream): number =>
  * Whether a stream has left out nothing that its source has sent. `meridian.is_sound` is the counterpart in SQL. It is false if:
  *
  * - the stream has no mark, or has skipped transactions (a hole);
- * - the source has other tables than the subscription knows, whose rows PostgreSQL skips, or a table's initial copy is unfinished;
- * - this database has run a schema change that the source has not, while the source goes on writing rows of the old form;
+ * - the source has other tables than the subscription knows (`tables` is a digest of their names), whose rows PostgreSQL skips;
+ * - a table's initial copy is unfinished (`unready`);
+ * - this database has run a schema change that the source has not (`freezes` counts them), while the source has no barrier, and
+ *   so goes on writing rows of the old form;
  * - this database was promoted (has a new timeline). It may then lack commits that the old primary has confirmed, and PostgreSQL does
  *   not send them again.
  */
@@ -158,7 +177,10 @@ export function isSound(state: Overview, name: string): boolean {
   return stream.timeline === state.timeline && subscriptionOf(state, name)?.unready === 0
 }
 
-/** Whether there is a reason to think that the copy differs from its owner's rows. */
+/**
+ * Whether there is a reason to think that the copy differs from its owner's rows. `unproven.difference` is set after a failed
+ * comparison or a manual change. For a copy without a stream, the verdict was stored in `doubted` when its stream ended.
+ */
 export const isDoubted = (state: Overview, copy: FilledCopy): boolean =>
   hasStream(copy)
     ? copy.unproven?.difference !== undefined || !isSound(state, copy.stream)
@@ -169,6 +191,7 @@ export function isSamePosition(a: Position | undefined, b: Position | undefined)
   // `term` is the id of an ownership, and a `doubted` copy may lack some of its commits.
   if (a === undefined || b === undefined || a.term !== b.term || a.doubted || b.doubted) return false
   if (a.barrier !== undefined && a.barrier === b.barrier) return true
+  // Different restarts of the apply workers may have skipped different commits.
   if (!isDeepStrictEqual(a.restarts, b.restarts)) return false
   // After a restore or a promotion, a server uses the same LSNs again for other commits.
   return a.lsn !== undefined && a.lsn === b.lsn && (!a.boot || !b.boot || a.boot === b.boot)

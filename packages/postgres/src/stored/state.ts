@@ -27,11 +27,12 @@ export interface Position {
   readonly term: string
   /** With `epoch`, the owner's fencing token. The generation rises when the range gets another owner or other bounds. */
   readonly generation: number
+  /** Rises within a generation whenever the permission to write is given anew, as after a restart of the agent. */
   readonly epoch: number
   /** The number of the owner's last {@link Mark}. `wallMs` and `boot` are from that mark too. */
   readonly n: number
   readonly wallMs: number
-  /** Absent in positions that 0.4.0 stored. */
+  /** The id of the owner's {@link Boot}, one run of its server. Absent in positions that release 0.4.0 has stored. */
   readonly boot?: string | undefined
   /** The rows have every commit before this LSN of the owner. A copy that no longer changes has no later commit. */
   readonly lsn?: number | undefined
@@ -45,7 +46,7 @@ export interface Position {
   readonly restarts?: readonly WorkerRestart[] | undefined
   /** The copy's rows were found to differ from the owner's. */
   readonly differs?: boolean | undefined
-  /** At the barrier of a transfer: the global rows that the owner had. */
+  /** Set at the barrier of a planned move: how far the owner had the global rows. The next owner must have them that far too. */
   readonly home?: HomeProgress | undefined
 }
 
@@ -118,15 +119,18 @@ export interface VoidCopy extends CopyBase {
 }
 
 interface Filled extends CopyBase {
-  /** While the rows change, the last mark is newer: see `positionOf`. */
+  /** The position when this record was stored. While the rows change, the last {@link Mark} has the present one. */
   readonly position: Position
   readonly history: History
   /** The digest of the names of the tables that the copy has. While it has a stream, the stream's digest counts instead. */
   readonly tables: string
   /**
-   * Set if the rows must be compared with the owner's. `difference` says for people what the last comparison has found. If `since` is
-   * set, `difference` describes a manual change instead, which was noticed at that version of the copies. `lasts` means that its
-   * cause is still there, so that even a successful comparison does not clear this field.
+   * Set if the rows must be compared with the owner's.
+   *
+   * - `difference` says for people what the last comparison has found.
+   * - `since` is set if `difference` describes a manual change instead. It is the {@link DatabaseState.version} at which that was
+   *   noticed.
+   * - `lasts` means that the cause of that change is still there, so that even a successful comparison does not clear this field.
    */
   readonly unproven?: { readonly difference?: string; readonly since?: number; readonly lasts?: true } | undefined
 }
@@ -152,7 +156,10 @@ export interface StreamCopy extends Filled {
  */
 export interface StillCopy extends Filled {
   readonly state: 'sealed' | 'kept'
-  /** The owner has lost this copy's writes after this position in a promotion, and the quarantine here lists them all. */
+  /**
+   * Set if the owner has lost this copy's writes after this position, in a promotion (a failover to its physical standby). The
+   * quarantine here lists them all.
+   */
   readonly listedAfter?: Position | undefined
 }
 
@@ -219,9 +226,9 @@ export interface Mark {
   readonly freezes: number
   /** The barrier at which the last schema change inside a freeze ran. */
   readonly frozenAt: string | null
-  /** The last handover: the temporary stream, and the `n` of its mark. */
+  /** The last handover of ranges from a temporary stream to the steady one: the temporary stream, and the `n` of that mark. */
   readonly handover: { readonly stream: string; readonly n: number } | null
-  /** Set at both ends of a stream of 0.4.0, whose marks are those of one ownership and name no boot. */
+  /** Only in a stream of release 0.4.0, which serves one ownership and names no boot: its epoch, and whether it has ended. */
   readonly oldTerm?: { readonly epoch: number; readonly ended: boolean } | null
   /** Set by the subscriber if the stream has skipped transactions after this mark. */
   readonly hasHole?: boolean | null
@@ -324,11 +331,17 @@ export interface Filter {
   readonly settled: readonly KeyRange[]
 }
 
-/** In place of the digest of the columns: a table was dropped, its guard is off, or it has a partition that `install` has not seen. */
+/**
+ * The value of {@link Overview.columns} if a table was dropped, its guard is off, or it has a partition that `install`, the
+ * command that adds Meridian's triggers, has not seen.
+ */
 export const UNFENCED = 'unfenced'
 
 export interface SchemaState {
-  /** The last schema version that has run all steps before its activation. `digest` is that of its manifest. */
+  /**
+   * The last schema version that is ready to be activated in all regions: all steps that come before the activation have run.
+   * `digest` identifies that version's files.
+   */
   readonly version: number
   readonly digest: string
   /**
@@ -349,6 +362,7 @@ export interface ForcedShard extends KeyRange {
   readonly isFrozen: boolean
 }
 
+/** A running `force-open`: its start and end, and the shards that it has opened. */
 export interface Forced extends Omit<ForcedOrder, 'endedMs'> {
   readonly shards: readonly ForcedShard[]
 }
@@ -357,19 +371,23 @@ export interface Forced extends Omit<ForcedOrder, 'endedMs'> {
 export interface Overview {
   /** The node whose agent manages this database. Null before the first agent has run. */
   readonly node: NodeId | null
+  /** The name of the set of tenants that the databases of all regions share. */
   readonly keyspace: string
   readonly keyType: KeyType
   /** Whether the database has a global table, or a tenant column that may be NULL. */
   readonly hasGlobalRows?: boolean
   /** False while `install` or `uninstall` runs. */
   readonly installed: boolean
+  /** The major version of PostgreSQL. */
   readonly major: number
+  /** The server's system identifier. */
   readonly system: string
   /** The WAL timeline, which a promotion changes. */
   readonly timeline: string
+  /** With `lsn`, the server's clock and WAL position at this poll. */
   readonly nowMs: number
   readonly lsn: number
-  /** Digests of the names of the sharded tables, and of their columns with types. What is hidden does not count. */
+  /** Digests of the names of the sharded tables, and of their columns with types. New columns not yet replicated do not count. */
   readonly tables: string
   readonly columns: string
   readonly schema: SchemaState
@@ -383,11 +401,17 @@ export interface Overview {
   readonly boots: readonly Boot[]
   /** The owners that this database relied on when it deleted rows. The schema of 0.6.0 records none. */
   readonly successors: readonly Successor[]
-  /** After a restore: the peers whose ids this database's sequences have skipped so far. Null once none is left. */
+  /**
+   * After a restore, the sequences must advance past the ids that other databases have from this one. These are the databases for
+   * which that is done. Null once all are done.
+   */
   readonly idsChecked?: readonly NodeId[] | null
-  /** Changes with the database's record of roles. Null if it has none. */
+  /** A text that changes with Meridian's record of the PostgreSQL roles, and with their passwords. Null without such a record. */
   readonly roles?: string | null
-  /** Rows in quarantine that wait for the database that wrote them. `at` is the JSON of their position. */
+  /**
+   * Rows that were saved in the quarantine only until the database that wrote them answers again, and can say whether it still
+   * has them. `at` is the JSON of their position.
+   */
   readonly saved: readonly { readonly shard: ShardId; readonly at: string }[]
   readonly streams: readonly Stream[]
   readonly marks: readonly Mark[]
@@ -402,9 +426,9 @@ export interface Overview {
   readonly writers: readonly Writer[]
   readonly subscriptions: readonly Subscription[]
   readonly publications: readonly Publication[]
-  /** The keys that no shard has claimed yet, in a database that was adopted with its data. */
+  /** In a database that had data before Meridian was installed: the keys that no shard has taken over yet. */
   readonly unclaimed: readonly KeyRange[]
-  /** The order of `force-open` that runs. */
+  /** Set while a `force-open` is in effect. */
   readonly forced?: Forced | null
 }
 
@@ -416,6 +440,6 @@ export interface DatabaseState extends Overview {
   readonly filters: readonly Filter[]
   /** The shards in the fence. Like `open`, this is read only from the agent's own database. */
   readonly fenceRows: readonly FenceRow[]
-  /** Shards whose fence admits writes, with its token. */
+  /** The shards for which the fence admits writes, each with its fencing token (generation and epoch) as text. */
   readonly open: Readonly<Partial<Record<ShardId, string>>>
 }

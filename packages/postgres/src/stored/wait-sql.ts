@@ -4,6 +4,8 @@ import { quoteText } from '../db/quoting.ts'
  * A DO block that polls an SQL condition inside PostgreSQL, which saves a round trip for each poll. It ends when the condition is
  * true, or after `ms`. A timeout raises no error, so a caller that needs to know must test the condition again.
  *
+ * `meridian.now_ms()` is the server's clock, which advances inside a transaction too.
+ *
  * @param first PL/pgSQL statements that run before the wait
  */
 export const waitSql = (condition: string, ms: number, first = ''): string =>

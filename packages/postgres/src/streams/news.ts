@@ -21,7 +21,7 @@ import type { Assignment } from './plan/step.ts'
 
 export interface News {
   /**
-   * - `terms`: these ownerships have begun, or have another shard, token or barrier.
+   * - `terms`: these ownerships have begun, or have another shard, fencing token or barrier.
    * - `handover`: the permanent subscription takes these ranges over from the temporary one that copied them.
    * - `leave`: the publication stops sending these keys.
    */
@@ -30,6 +30,7 @@ export interface News {
 }
 
 export interface NewsItem extends KeyRange {
+  /** What the standby stores as its record of these keys. `unproven` tells it to compare its rows with the owner's. */
   readonly copy?: Pick<Ownership, 'shard' | 'position' | 'history' | 'unproven'>
   /** The position at which writes had stopped, and from which this ownership continues. */
   readonly from?: Position | undefined
@@ -47,7 +48,10 @@ export interface OwnershipChange {
   readonly isUnproven?: boolean
 }
 
-/** The mark at which ownerships change. */
+/**
+ * The mark at which ownerships change: its number `n`, its time, the id of this run of the server (`boot`), its LSN, and a digest
+ * of the names of the replicated tables.
+ */
 export interface Moment extends Pick<Mark, 'n' | 'wallMs' | 'boot' | 'lsn' | 'tables'> {
   readonly node: NodeId
   /** A new unique id for the ownerships and barriers that begin at this mark. */
@@ -74,6 +78,7 @@ export function begunOrResumed(
   assignment: Assignment,
   parts: readonly (Ownership | StillCopy)[],
 ): OwnershipChange[] {
+  // `leading` is the state of an ownership that has not ended.
   const label = { state: 'leading', shard: assignment.shard, tables: at.tables } as const
   const since = positionAt(at, at.id, assignment)
   const begun = (keys: KeyRange, history: History, base?: Position): OwnershipChange => ({
@@ -95,7 +100,10 @@ export function begunOrResumed(
   return [...parts.map(continued), ...minus([keysOf(assignment)], parts).map((keys) => begun(keys, {}))]
 }
 
-/** Sets a barrier on an ownership whose writes have all ended. An existing barrier stays, as no row has changed since. */
+/**
+ * Sets a barrier on an ownership whose writes have all ended. An existing barrier stays, as no row has changed since. `state` is
+ * `leading` if the writes only pause, and `retired` if the ownership ends.
+ */
 export function withBarrier(
   at: Moment,
   ownership: Ownership,
@@ -126,12 +134,15 @@ export function frozen(
  */
 export function handedOver({ lsn, boot }: Moment, ownership: Ownership): OwnershipChange {
   const { position } = ownership
+  // Only within one run of the server: after a restore or a promotion, the same LSN may stand for other commits.
   const isFrozen = position.barrier !== undefined && position.boot === boot
   return { ownership: isFrozen ? { ...ownership, position: { ...position, lsn } } : ownership }
 }
 
 /** Merges the ownerships of one shard into one. Call it only when no other database needs their separate histories. */
 export function merged(at: Moment, assignment: Assignment, parts: readonly Ownership[]): OwnershipChange {
+  // The merged ownership begins at the latest start of its parts, with their lowest generation. `isMerged` records that some of
+  // its keys have commits before that start.
   const latest = parts.map(({ since }) => since).reduce((a, b) => (a.n < b.n ? b : a))
   const generation = parts.reduce((least, { since }) => Math.min(least, since.generation), Infinity)
   // For each former owner, keep the latest position and the highest generation of all parts.

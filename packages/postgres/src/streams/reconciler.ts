@@ -25,7 +25,10 @@ const AT_REST_MS = 500
 /** For this long after a change, a plan that waits for something polls every `HURRIED_MS`. */
 const HURRY_MS = 3_000
 const HURRIED_MS = 50
-/** After a plan with more steps, the loop sleeps. Otherwise planning would leave no CPU time for steps or lease renewals. */
+/**
+ * After a plan with more than `steps` entries, the loop sleeps `restFactor` times as long as the planning took. Otherwise
+ * planning would leave no CPU time for steps or lease renewals.
+ */
 const LARGE_PLAN = { steps: 16, restFactor: 3, restMsMax: 500 }
 /** For this long after PostgreSQL has refused to set `synchronous_standby_names`, the agent does not try again. */
 const REFUSAL_KEPT_MS = 60_000
@@ -40,6 +43,10 @@ const ROUTINE: ReadonlySet<Step['kind']> = new Set([
   'read-record',
 ])
 
+/**
+ * The inherited options are only passed to the steps: the time left of a shard's write lease, the region's word that rows are no
+ * longer needed here (`isReleased`), and the global tier's `record` of whether commits wait for the synchronous standby.
+ */
 export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased' | 'record'> {
   readonly connections: Connections
   /** `isRoutine` says that no step or notification has announced a change. */
@@ -72,13 +79,13 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
  *    or delete a range's rows. Its end starts the next round.
  *
  * Every step can be repeated, and all progress is stored in the database, so the agent may be restarted at any time.
- * `plan/step.ts` explains each kind of step.
  */
 export class Reconciler {
   readonly peers: ReadonlyMap<NodeId, Peer>
   readonly #options: ReconcilerOptions
   readonly #schedule: Schedule
   readonly #sleep: InterruptibleSleep
+  /** Background loops that keep the subscriptions' settings, URLs and passwords current. */
   readonly #upkeep: StreamUpkeep
   /** Connections reserved for the steps during which application writes are paused. */
   readonly #forPauses: Connections
@@ -103,6 +110,7 @@ export class Reconciler {
     this.#sleep = new InterruptibleSleep(clock)
     this.#forPauses = options.connections.separatePool()
     this.#upkeep = new StreamUpkeep(options)
+    // While the plan waits, each peer is polled faster, and each poll of a peer starts a new plan.
     const isAwaited = (): boolean => this.#isHurried
     const onRead = (): void => (this.#isPlanWaiting ? this.planAgain() : undefined)
     this.peers = new Map(
@@ -171,6 +179,7 @@ export class Reconciler {
   /** Assembles the planner's input. */
   factsOf(observed: DatabaseState, assignments: readonly Assignment[]): Facts {
     const { self, synchronousStandby, isStrict, record, limits, clock } = this.#options
+    // After PostgreSQL has refused it, tell the planner for a while that the agent may not set `synchronous_standby_names`.
     const local =
       clock.nowMs() - this.#synchronousRefusedMs < REFUSAL_KEPT_MS ? { ...observed, maySynchronize: false } : observed
     const peers = new Map([...this.peers].map(([node, { state }]) => [node, state]))
@@ -210,11 +219,12 @@ export class Reconciler {
       if (assignments !== undefined) {
         const begunMs = clock.nowMs()
         this.#cancelObsolete(assignments)
+        // This is the planner, with corrections for subscriptions that release 0.4.0 has left.
         const planned = planWithOldStreams(this.factsOf(local, assignments))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
-        // The end of a step wakes the loop, so only waits need fast polling. A delayed step that begins to own a range, or that
-        // stops replicating one (`seal-copy`), counts as a wait.
+        // The end of a step wakes the loop, so only waits need fast polling. A delayed step (`afterMs`) counts as a wait if it
+        // begins to own a range, or stops replicating one (`seal-copy`), because a later poll may end its delay.
         this.#isPlanWaiting = planned.some(
           (each) =>
             each.kind === 'wait' ||
@@ -273,6 +283,7 @@ export class Reconciler {
     const hasTwin = [...this.peers.values()].some(({ system = local.system }) => system === local.system)
     const twin = hasTwin ? { place: nodes.indexOf(self), count: nodes.length } : undefined
     const begunMs = clock.nowMs()
+    // Some steps wait for applications' transactions. `calledOff` ends that wait if the assignments no longer ask for the step.
     if (mayBeCalledOff(step)) this.#cancellations.set(batch, new AbortController())
     const calledOff = this.#cancellations.get(batch)?.signal
     let failure: string | undefined
@@ -282,10 +293,13 @@ export class Reconciler {
       const waiting = { graceMs: this.#options.limits.writerGraceMs, ...(calledOff && { calledOff }) }
       await connections.use((db) => runSteps({ ...context, ...waiting, db }, batch), signal)
       if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
+      // The operator should see that a lagging standby has lost its slot, that writes have stopped, or that commits no longer
+      // wait for a synchronous standby.
       const isWarning =
         (step.kind === 'drop-slot' && step.overLimit) ||
         step.kind === 'stop-writes' ||
         (step.kind === 'set-synchronous' && step.names === '')
+      // A delayed `start-stream` is repeated for as long as an apply worker does not run, so it counts as routine.
       const level = isWarning
         ? 'warn'
         : ROUTINE.has(step.kind) || (step.kind === 'start-stream' && step.afterMs !== undefined)

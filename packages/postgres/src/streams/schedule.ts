@@ -7,7 +7,10 @@ import type { Step } from './plan/step.ts'
 // The agent, the process that manages a database, plans its replication steps anew in every round of its control loop. Each step
 // works `on` a range of tenant keys, or on a named object such as a subscription. This file picks the steps that start now, and
 // groups them into batches. For example, 100 ranges to copy from one peer become one batch, and a step that deletes one of them
-// waits until that has ended. `plan/step.ts` explains each kind of step.
+// waits until that has ended.
+//
+// In the names of steps, a stream is a subscription to a peer (another region's database), a copy is this database's rows of a
+// range, and a filter is a publication's row filter. To seal a copy is to stop applying changes to it.
 
 const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
 /** Steps that may take minutes. They have their own concurrency limit, so that they cannot prolong a move's pause of writes. */
@@ -38,7 +41,8 @@ const BATCH_MAX = 4_096
  * - The fence, the database's check of writes, must not open while another step is pausing or stopping all writes.
  * - The retention slot keeps WAL for listing the transactions that a failover loses. It must not advance while this database
  *   begins to own a range, because the plan does not know yet at which LSN that happens.
- * - No subscription starts during a takeover (failover), because it could confirm the former owner's lost commits.
+ * - No subscription starts while this database begins to own a range. In a failover, it could confirm commits to the former
+ *   owner that the new owner will never have.
  */
 const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
   'pause-writes': ['begin-ownership', 'open-fence'],
@@ -61,6 +65,7 @@ interface Pending {
 /** Steps of one kind that run together. */
 export type Batch<T = Step> = readonly [T, ...T[]]
 
+/** Identifies a step from round to round. The length of `start` keeps two ranges from having the same text. */
 const idOf = ({ kind, on }: Step): string =>
   typeof on === 'string' ? `${kind} ${on}` : `${kind}:${on.start.length}:${on.start}${on.end}`
 
@@ -69,6 +74,7 @@ const idOf = ({ kind, on }: Step): string =>
  * alone.
  */
 function groupOf(step: Step): string {
+  // One batch changes one publication: that of the subscriber `reader`.
   if (step.kind === 'narrow-filter') return `narrow ${step.reader}`
   return typeof step.on === 'string' || 'isHome' in step
     ? idOf(step)
@@ -147,6 +153,7 @@ export class Schedule {
    * @param busy the batches that were running when the agent began to read the state. The plan may not know what they have done.
    */
   take(planned: readonly Step[], busy: readonly Batch[], nowMs: number): Batch[] {
+    // Steps that are no longer planned are forgotten, except that a recent failure keeps its backoff.
     const before = this.#pending
     this.#pending = new Map()
     for (const [id, each] of before)

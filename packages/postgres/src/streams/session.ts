@@ -23,6 +23,7 @@ import { convert } from './upgrade/convert.ts'
 
 const APPLICATION = 'meridian agent'
 const ANSWER_MS_MAX = 5_000
+/** How long a pause of writes that an earlier agent has begun goes on after this agent's start. */
 const RESUMED_PAUSE_MS = 5_000
 /** An agent that is paused or cut off loses its lock after this time, even if no other agent waits for it. */
 const SILENCE_MAX = '15s'
@@ -84,6 +85,8 @@ export class Session {
     this.boot = digestOf(stored.boot)
     // The state is always read on the same connection, which then fetches only what has changed.
     const reader = new Connections(open)
+    // `observeOwnAgain` is the cheaper read for a fence that has not changed. `shared` lets the callers that arrive during one
+    // read share the next.
     let expectsChange = true
     const read = shared(async () => {
       const work = expectsChange ? observeOwn : observeOwnAgain
@@ -113,6 +116,8 @@ export class Session {
     admit?: (db: Client) => Promise<void>,
   ): Promise<Session> {
     const options = { applicationName: APPLICATION, connectTimeoutMs: ANSWER_MS_MAX }
+    // The connection has the name `WAITING` until it holds the lock, so that the active agent's cleanup below does not terminate
+    // it.
     const control = await connectUntil(
       address,
       { ...options, applicationName: WAITING, statementTimeoutMs: ANSWER_MS_MAX },
@@ -128,6 +133,7 @@ export class Session {
     await control.query(`set idle_session_timeout = '${SILENCE_MAX}'`)
     await takeAgentLock(control, onWait)
     await control.query(`set application_name = '${APPLICATION}'`)
+    // This fails unless Meridian's SQL is installed in the database.
     await readInstallation(control)
     // Statements of an earlier agent may still run, and hold locks.
     const earlier = `select count(pg_terminate_backend(pid))::int from pg_stat_activity
@@ -141,11 +147,13 @@ export class Session {
     )
     if (stored?.node !== node)
       throw new MeridianError('CONFIG_INVALID', `this database belongs to the agent ${stored?.node}, not to ${node}`)
+    // Meridian keeps the right to write in unlogged sequences, which a promotion can leave unreadable. This recreates such ones.
     await control.query(REPAIR_SEQUENCES)
     // Create the heartbeat row (mark), upgrade an old release's records, and record this start of the server.
     await control.query(OWN_MARK)
     await convert(control, node)
     await recordBoot(control)
+    // These are the channels of `onNews` and `onMixedRequest`.
     await control.query(`listen ${COPIES_CHANNEL}; listen ${MIXED_CHANNEL}`)
     // If a schema change had paused writes, extend the pause: the other databases may have committed that change meanwhile.
     await control.query(resumePauseSql(RESUMED_PAUSE_MS))

@@ -18,7 +18,8 @@ const WAIT_MS = 3000
  * The third argument is the result of the move: the home's new placement if it moves, the tenants that move (`changes`), and
  * the ranges that stay.
  *
- * @param first the first range of tenants in the keyspace, which also has the global rows. Its owner is the home
+ * @param server the parts of the region server with which it calls an agent
+ * @param first the first range of the keyspace (the tenants of one database). It has the global rows, so its owner is the home
  */
 export async function claimCosts(
   server: AskParts,
@@ -27,10 +28,12 @@ export async function claimCosts(
   signal: AbortSignal,
 ): Promise<string[]> {
   const home = (moved ?? first).owner
+  // If the home stays, the move matters if a tenant leaves it. If the home moves, it matters if any tenant ends up elsewhere.
   const partsTenants =
     home === first.owner
       ? changes.some(({ from, to }) => from.owner === home && to.owner !== home)
       : [...staying(), ...changes.map(({ to }) => to)].some(({ owner }) => owner !== home)
+  // A range without a `pool` of databases is not stored in PostgreSQL, and has no claims.
   if (first.pool === undefined || !partsTenants) return []
   const command = `meridian postgres claims ${first.keyspace}`
   try {
@@ -43,6 +46,9 @@ export async function claimCosts(
   }
 }
 
+/**
+ * `indexes` names all claimed indexes. `claimed` adds details, such as the statements that change an index's claims (`writes`).
+ */
 function costLines(
   indexes: readonly string[],
   claimed: readonly ClaimedIndex[],

@@ -18,7 +18,7 @@ import type { RegionId, StoredVersion, SubjectRecord, Version } from '@meridian/
 
 /**
  * One region's report: how many targets are in each state, why some have failed or are silent, and which one could be the
- * canary. `hasTexts` means that the region has stored all texts of the wanted version.
+ * canary. `hasTexts` means that the region has stored all texts of the wanted version, such as a schema's SQL.
  */
 export type Survey = Pick<SurveyRegionResponse, 'hasTexts' | 'canary' | 'failures' | 'silences'> & {
   readonly counts: RolloutCounts
@@ -36,7 +36,7 @@ export interface Facts {
   readonly calmMs: number
   /** The versions above the one that was active at the start, up to the wanted one. */
   readonly pending: readonly StoredVersion[]
-  /** In the stage `active`: the regions that own an open range of the schema's keyspace. */
+  /** In the stage `active`: the regions that own tenants with data in the schema's keyspace, the database that it is for. */
   readonly owners: readonly RegionId[]
   /** Why some range of tenants could still be served without the next version, which keeps the gate shut. Absent: none could. */
   readonly uncovered?: string
@@ -62,6 +62,7 @@ export const isBusy = ({ rules }: SubjectRecord, { surveys, silentMs }: Pick<Fac
  */
 export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | undefined {
   const { stage, rules, wave, waves } = record
+  // A region is passed over once it is lost, and for as long as it does not answer. Any other silent region is waited for.
   const without = facts.unanswered.flatMap(({ region, isLost }) =>
     isLost || record.without.includes(region) ? region : [],
   )
@@ -77,7 +78,8 @@ export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | und
     return `${failed} of ${counted(ordered, 'target')} failed: ${causesText(causes)}`
   }
   const isSchema = keyspaceOfSubject(record.subject) !== undefined
-  // Whether the tolerated share of targets may fail. None may as the canary, in a revert, or after the gate of a schema.
+  // Whether the share `rules.failuresPerMillion` of the targets may fail. None may as the canary (wave 0), in a revert, or after
+  // the gate of a schema.
   const allowsShare = stage === 'check' || (stage === 'expand' ? wave > 0 : stage !== 'revert' && !isSchema)
   const isBusyNow = isBusy(record, facts)
   // A failed check ends the rollout, and with it the other checks. So they finish first.
@@ -86,18 +88,22 @@ export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | und
   if (isBusyNow) return undefined
 
   const hasSoaked = ordered === 0 || facts.calmMs >= rules.soakMs
-  // The rollout has waited long enough for what still blocks it after the soak, and now fails instead.
+  // The soak is the time for which the targets must stay healthy. If something still blocks the rollout `patienceMs` after it,
+  // the rollout fails.
   const isTired = facts.calmMs >= rules.soakMs + rules.patienceMs
+  // The record for going on. `note` is the message for the operator, which each advance clears.
   const going = { ...record, note: '' }
   switch (stage) {
     case 'check':
+      // `checkOnly` is a dry run. Otherwise wait until each region has the version's texts.
       if (rules.checkOnly) return ended(record, 'done', `${versionText(record.next)} passed the check`)
       return surveys.every(({ hasTexts }) => hasTexts) ? firstWave(going, facts.surveys) : undefined
     case 'expand': {
-      // The canary is gone, so another one is chosen.
+      // No target has the order, so the canary is gone. Go back to the check, which chooses another one.
       if (ordered === 0 && wave < waves.length) return { ...going, stage: 'check' }
       if (!hasSoaked) return undefined
       if (wave < waves.length) return { ...going, wave: wave + 1 }
+      // The waves tolerate some failures, but a schema becomes active only if every target has it.
       if (isSchema && failed > 0) return failing(record, `the gate stays shut: ${failure()}`)
       const gap = facts.uncovered
       if (gap === undefined) return throughGate(going, facts.pending)
@@ -136,7 +142,7 @@ function causesText(causes: readonly string[]): string {
 export const shortened = (text: string, length: number): string =>
   text.length <= length ? text : `${cutText(text, length - 1).replace(/(?<=\s)\S{1,40}$/, '')}…`
 
-/** Begins the check of the version after the active one. */
+/** Begins the check of the version after the active one. With `rules.oneStep`, it goes to the wanted version at once. */
 export function nextVersion(record: SubjectRecord, pending: readonly Version[]): SubjectRecord {
   const { active, wanted, rules } = record
   const following = rules.oneStep ? undefined : pending.find((each) => each.number === active.number + 1)
@@ -147,10 +153,12 @@ export function nextVersion(record: SubjectRecord, pending: readonly Version[]):
 /** Begins the stage `expand`: puts the regions in order, and chooses the canary. In wave 0, only the canary has the order. */
 function firstWave(record: SubjectRecord, surveys: Facts['surveys']): SubjectRecord {
   const withTargets = [...surveys].flatMap(([region, survey]) => (orderedIn(survey) > 0 ? region : []))
+  // The regions that the operator has named (`rules.regions`) come first, and the others follow by name.
   const waves = [...new Set([...record.rules.regions, ...withTargets.toSorted()])].filter((each) =>
     withTargets.includes(each),
   )
-  // A version of `schema run` records what all databases have already committed, so a canary could find nothing out.
+  // The hint `run` marks a version from `meridian schema run`, which runs a migration in all databases. They have all committed
+  // it already, so a canary could find nothing out.
   if (record.hints['run'] !== undefined) return { ...record, stage: 'expand', waves, wave: waves.length, canary: '' }
   const first = waves.find((region) => surveys.get(region)?.canary !== '')
   const survey = first && surveys.get(first)
@@ -160,7 +168,10 @@ function firstWave(record: SubjectRecord, surveys: Facts['surveys']): SubjectRec
   return { ...record, stage: 'expand', waves, wave, canary: `${first}/${survey.canary}` }
 }
 
-/** Makes the next version active. The stage `active` is needed only if the contract of some version removes something. */
+/**
+ * Makes the next version active. The stage `active` is needed only if one of the versions that it passes has something to remove
+ * (`contract`).
+ */
 function throughGate(record: SubjectRecord, pending: readonly StoredVersion[]): SubjectRecord {
   const { active, next } = record
   const removes = pending.some(({ number, contract }) => contract && number > active.number && number <= next.number)
@@ -181,15 +192,18 @@ export function reverting(record: SubjectRecord, why: string): SubjectRecord {
   return { ...record, state: 'running', stage: 'revert', next: record.active, note }
 }
 
-/** Ends a rollout where it is. After its gate, a schema stays unfinished, because some targets may not have contracted. */
+/**
+ * Ends a rollout where it is. After its gate, some targets of a schema may not have contracted. So the record keeps the stage
+ * `active`, which makes the next rollout finish that first.
+ */
 export function givenUp(record: SubjectRecord, note: string): SubjectRecord {
   const isOpen = !isBeforeGate(record) && keyspaceOfSubject(record.subject) !== undefined
   return ended(isOpen ? { ...record, stage: 'active' } : record, 'aborted', note)
 }
 
 /**
- * Ends a rollout. Targets go on following its last stage. So the stage `active` is kept, because some targets may not have seen
- * the gate yet, and nothing may be removed.
+ * Ends a rollout. Targets go on obeying the stage in the ended record, which is normally `contract`. The stage `active` is kept,
+ * because some targets may not have seen the gate yet, and nothing may be removed.
  */
 export function ended(record: SubjectRecord, state: 'done' | 'failed' | 'aborted', note: string): SubjectRecord {
   return { ...record, state, note, next: record.active, stage: record.stage === 'active' ? 'active' : 'contract' }

@@ -93,6 +93,7 @@ export async function placeTenants(
     throw new MeridianError('REQUEST_TOO_LARGE', `${tenants.length} tenants; a job takes at most ${TENANT_ORDERS_MAX}`)
   // `asked` has the job's operation id, reason and requester. A dry run has none.
   const asked = validateOnly ? undefined : askedBy(request, call.caller)
+  // Wait until `globalView` has all that the global tier has committed so far.
   await server.ownership.catchUp(call.signal)
   const { keyspace, type } = tenantKeyspace(server, request.keyspace)
   // The digest recognizes a repeated request. It leaves out the standbys of the home, which are chosen anew each time.
@@ -117,16 +118,20 @@ export async function placeTenants(
   const { obstacles, ...answer } = await preview(server, checked, { isHome, validateOnly }, call.signal)
   const { goals } = checked
   const { brokenStatements: broken } = answer
+  // A move that would make statements of real traffic fail is refused, unless it is forced.
   const refusal = broken.length === 0 || request.force === true ? undefined : refusalOf(broken)
+  // A dry run, or a request without goals, begins no job. It only reports what would stand in the way.
   if (asked === undefined || goals.length === 0) {
     const texts = [...(refusal ? [refusal.summary] : []), ...obstacles.map(({ text }) => text)]
     return { ...answer, operation: undefined, obstacles: texts }
   }
 
+  // An obstacle without `blocks` would only stall the job, which may begin all the same.
   const blocking = obstacles.find(({ blocks }) => blocks)
   if (blocking !== undefined) throw new MeridianError('RANGE_BUSY', blocking.text)
   if (refusal !== undefined) throw refusal.error
-  // With a residency rule, the job has a last phase, `purge`, for the rows that remain in other regions.
+  // With a residency rule, the job has a last phase, `purge`, for the rows that remain in other regions. The value `none` removes
+  // a rule. A job's `order` holds only strings.
   const purge = String(tenants.some(({ residency }) => residency.length > 0 && !sameList(residency, ['none'])))
   const subject = isHome ? `place the home of ${keyspace} in ${goals[0]?.to.owner}` : subjectOf(keyspace, goals)
   const wanted = { ...asked, kind: PLACE_TENANTS, order: { keyspace, digest, purge }, subject }
@@ -147,6 +152,7 @@ async function check(
   { caller, signal }: Call,
 ): Promise<Checked> {
   const { bounds, globalView, ownership } = server
+  // This fails if the keyspace is unknown, or the cluster cannot split its ranges. With keys, it also checks the limit on ranges.
   bounds.checkCanCut(keyspace)
   const otherJobs = new Set(runningJobs(server, keyspace).map(({ operation }) => operation))
   const goals = await planGoals(
@@ -187,12 +193,14 @@ async function preview(
 ) {
   const { keyspace, goals, changing } = checked
   const rangeOf = ({ key }: Goal) => server.ownership.lookupLocal(keyspace, key)
+  // Ask the databases anew for the lag and the troubles of these ranges' standbys, so that a dry run reports the present state.
   if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(rangeOf))], signal)
   await giveWay(goals)
   const obstacles = obstaclesTo(server, keyspace, changing)
   await giveWay(goals)
   const restricted = isHome ? [] : await restrictedRanges(server, keyspace, goals)
   const breakage = breakageOf(server, checked, changing, signal)
+  // `canCommitMixed` is no part of the response. Only `brokenBy` needs it, and gets it through `breakage`.
   const [empty, { canCommitMixed: _, ...mixed }, statements, globalReferences, claims, costs] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
@@ -231,6 +239,7 @@ async function begin(
   const first = (): JobStep | JobRecord =>
     runningJobs(server, keyspace).find(({ operation }) => !otherJobs.has(operation)) ?? {
       phase: 'move',
+      // `asApplied` fails the commit if the key has changed since this server's view read it.
       guards: [asApplied(server.globalView, LAST_PLACEMENT_KEY), ...guards],
       operations: [
         ...operations,
@@ -316,6 +325,7 @@ const toWire = ({ owner, standbys, residency = [] }: Placement): TenantPlacement
   residency: [...residency],
 })
 
+/** The changes as the response lists them, with warnings. A site is a place that several regions may share, and lose together. */
 function described(
   goals: readonly Goal[],
   siteOf: SiteOf,

@@ -52,6 +52,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   const { region } = config
   const address = parseAddress(place.url)
   const users = usersOf(place, address)
+  // The pool's databases: the local one, and those of the other regions, which the local agent's configuration calls its `peers`.
   const databases = (): DatabaseAddress[] => {
     const others = Object.values(config.agents?.find(({ pool }) => pool === place.pool)?.peers ?? {})
     return [address, ...others.map((url) => parseAddress(url))]
@@ -62,6 +63,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   const name = certificateName(id)
   let proxy: PostgresProxy | undefined
   let meter: UsageReporter | undefined
+  // Counts the statements that a move of tenants could break, and those that were refused.
   const statements = new SeenStatements()
 
   await using started = new AsyncDisposableStack()
@@ -96,6 +98,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   // Decides whether the proxy is ready. `ask` tests that a server answers it. Without one, `isOwnOpen` tests that the local
   // database still accepts writes.
   const access = new ProxyAccess({
+    // The name in this proxy's certificate, by which the servers grant it access. Without TLS, it needs none.
     client: tls && name,
     mapReadiness: () => routerReadiness(router.reports()),
     ask: (signal) =>
@@ -121,11 +124,15 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   started.use(await serveMonitoring(place, { readiness, metrics: () => metrics.text(), tls }))
 
   const serve = async (keyspace: ServedKeyspace, signal: AbortSignal): Promise<void> => {
+    // If the proxy has a certificate, clients must use TLS unless the port is reachable only from this machine.
     const isRequired = !isLoopback(hostOf(listen))
+    // With this variable, an operator can switch the reports off.
     if (process.env['MERIDIAN_PROXY_COUNTS'] !== 'off')
       meter = new UsageReporter({
         region,
+        // `instance` tells proxies with the same id apart.
         proxy: place.instance === undefined ? id : `${name}/${place.instance}`,
+        // This proxy and its peers, times the number of processes on a port (`process.of`).
         get proxies() {
           return (peers.length + 1) * (reloaded.place.process?.of ?? 1)
         },
@@ -145,15 +152,16 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     await using last = new AsyncDisposableStack()
     last.defer(() => meter?.report())
     const ordinal = place.process?.ordinal ?? 1
-    // The data folder of process 2 has the name of the first one's, with `-2`.
+    // Siblings find each other through the data folder of process 1. That of process 2 has the same name, with `-2` appended.
     const firstDataDir = ordinal === 1 ? dataDir : dataDir.replace(new RegExp(`-${ordinal}/?$`), '')
     await privateFolder(firstDataDir)
     using sharedPort = new SharedPort(listen, ordinal, firstDataDir)
-    // `listed` are the configured users. `atHome` are the roles as the databases have them from the home, the region that
-    // writes global rows.
+    // `listed` are the configured users. `atHome` are the roles as the databases have them from the home, the region that writes
+    // global rows. `following` lets those overrule the configured ones.
     const [listed, atHome] = await Promise.all([users.ready(signal), logins.ready(signal)])
     await using serving = new PostgresProxy({
       routes: routesOf(router, region),
+      // `ownMembers` are the servers of the local database. Until the map arrives, the proxy asks them what they own.
       keyspace: { ...keyspace, ownMembers: address.hosts.map(({ host, port }) => hostPort(host, port)) },
       users: () => listed().following(atHome),
       clientTls: certificate && { context: await certificate.ready(signal), isRequired },
@@ -170,12 +178,15 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
         return { user: agent.user, password: await passwordOf(agent) }
       },
       peers,
+      // A client's cancel request may arrive at another process than its session, so it is passed on.
       cancelAtSiblings: sharedPort.cancelAtSiblings,
-      // Counts the sessions and pending logins of the siblings.
+      // Counts the sessions and pending logins of the siblings, because `limits.connections` holds for all of them together.
+      // After a reload, the processes of the former configuration may still run.
       placesAtSiblings: () =>
         sharedPort.placesAtSiblings(Math.max(place.process?.of ?? 1, reloaded.place.process?.of ?? 1)),
       limits: {
         connections: place.connectionsMax ?? DEFAULT_LIMITS.connections,
+        // How long a transaction or a login waits for its tenant, as during a move.
         holdMs: place.holdMs ?? DEFAULT_LIMITS.holdMs,
       },
       observer,

@@ -14,8 +14,10 @@ import type { Key } from '@meridian/topology'
  * The limits of one server's backlog. Beyond them the oldest reports are dropped, and that server shows their time as unknown.
  */
 const BACKLOG = { reports: 150, rows: 100_000 }
+/** `failure` is set once no server has accepted a report for this long. */
 const FAILING_MS = 30_000
 
+/** The sums of one interval. Each row has the waits for one tenant and owner region. */
 interface Report {
   readonly sequence: number
   readonly fromMs: number
@@ -43,6 +45,7 @@ export interface ReporterOptions {
   readonly onRows: (rows: readonly UsageRow[]) => void
   /** The statements that a move of tenants could break. Undefined if they are not counted. */
   readonly statements?: () => Pick<SeenStatements, 'list'> | undefined
+  /** The statements that Meridian has refused lately, with an error that no retry resolves. */
   readonly refused?: Pick<SeenStatements['refused'], 'list'>
   readonly clock: Clock
 }
@@ -51,11 +54,13 @@ export interface ReporterOptions {
 export class UsageReporter implements ProxyMeter {
   readonly region: string
   readonly #options: ReporterOptions
+  /** Changes with each start of the proxy, at which `#sequence`, the number of the last report, begins anew. */
   readonly #run = randomUUID()
   #backlogs: ReadonlyMap<string, Backlog> = new Map()
   /** The sums since the last report, by the tenants' encoded keys. Only a report turns those into names. */
   #table = new UsageTable()
   #sequence = 0
+  /** When the last report ended, and the present sums began. */
   #fromMs: number
   readonly #startedMs: number
 
@@ -90,6 +95,7 @@ export class UsageReporter implements ProxyMeter {
     this.#backlogs = new Map(servers.map((to) => [to, this.#backlogs.get(to) ?? empty()]))
     // Limit the size of the report: only the tenants that have waited longest keep rows of their own.
     this.#table.cut()
+    // `tenantAtOrAbove` decodes a key into the tenant's name. A row without a tenant has the waits that count for no single one.
     const rows = this.#table.rows().map(({ tenant, ...row }) => ({
       ...row,
       tenant: tenant === undefined ? undefined : tenantAtOrAbove(keyspace.keyType, tenant as Key),
@@ -102,6 +108,7 @@ export class UsageReporter implements ProxyMeter {
       const { reports } = backlog
       reports.push(report)
       while (reports.length > BACKLOG.reports || rowsIn(reports) > BACKLOG.rows) reports.shift()
+      // One sender runs for each server. If it is running already, it takes the new report too.
       return (backlog.sending ??= this.#send(server, backlog).finally(() => (backlog.sending = undefined)))
     })
     await Promise.all(sent)
@@ -113,6 +120,7 @@ export class UsageReporter implements ProxyMeter {
     for (let [report] = reports; report !== undefined; [report] = reports) {
       const { sequence, fromMs, toMs, rows } = report
       const nowMs = clock.nowMs()
+      // Times are sent as ages, so the proxy's clock need not agree with the server's.
       const times = { fromAgoMs: nowMs - fromMs, toAgoMs: nowMs - toMs }
       const seen = this.#options.statements?.()
       // The list of statements is cumulative, so only the last report of a backlog carries it.

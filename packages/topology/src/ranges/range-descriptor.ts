@@ -1,7 +1,7 @@
 // The record of a range, and its validation. A range is an interval of keys (tenants) with one owner region, which alone may
 // write them, and standby regions with copies. It consists of shards, each with replicas on nodes, of which one leads. Each
 // region keeps a page, its own record of the range's shards and replicas. A transfer is a planned change of the owner, and a
-// takeover is a failover. Rules T1 to T16 in packages/topology/SPEC.md state what holds for these records.
+// takeover is a failover. A keyspace is a named set of ranges that do not overlap, such as the tenants of one database.
 import type { Timestamp } from '@meridian/hlc'
 import { spreadComplaint, spreadOf } from '../nodes/failure-domains.ts'
 import type { Spread } from '../nodes/failure-domains.ts'
@@ -22,8 +22,8 @@ import type { Generation } from '../token.ts'
  * - `moving`: as `active`, and the planned transfer `operation` copies it to a standby region.
  * - `frozen`: as `moving`, and its leaders refuse writes. A range is also frozen while its two shards are merged.
  *
- * An active range never becomes vacant again, because its data would have no owner. `mark-lost` gives the data up on purpose, and
- * replaces the range by one with another id.
+ * An active range never becomes vacant again, because its data would have no owner. The operator's command `mark-lost`
+ * gives the data up on purpose, and replaces the range by one with another id.
  */
 export const RANGE_STATUSES = ['vacant', 'active', 'moving', 'frozen'] as const
 export type RangeStatus = (typeof RANGE_STATUSES)[number]
@@ -36,9 +36,12 @@ export type RangeStatus = (typeof RANGE_STATUSES)[number]
 export const FAILOVER_POLICIES = ['auto', 'manual'] as const
 export type FailoverPolicy = (typeof FAILOVER_POLICIES)[number]
 
-/** How many replicas a range's shards should have, and where. A region that cannot meet the policy comes as close as it can. */
+/**
+ * How many replicas a range's shards should have, and where. A region that cannot meet the policy comes as close as it can.
+ * `LoadPolicy` adds the sizes and loads at which shards are split and merged.
+ */
 export interface ReplicationPolicy extends LoadPolicy {
-  /** Replicas of each shard, in the owner region and in each standby region. Absent: see `replicasOf`. */
+  /** Replicas of each shard, in the owner region and in each standby region. Absent: 3. */
   readonly replicas?: number
   /** The labels of nodes over whose values a shard's replicas are spread. Empty or absent: zone, then host. */
   readonly spread?: Spread
@@ -70,7 +73,11 @@ export interface NamedShard {
   readonly start: Key
 }
 
-/** The record of a range in the global tier. It says which region orders the writes of these keys. */
+/**
+ * The record of a range in the global tier. It says which region orders the writes of these keys. It inherits the regions that
+ * may store the data (`Residency`), the pool of nodes that may serve it (`InPool`), and the schema version that a leader must
+ * have (`SchemaDemand`).
+ */
 export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency, InPool, SchemaDemand {
   readonly rangeId: RangeId
   readonly keyspace: KeyspaceName
@@ -91,7 +98,7 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
   readonly operation: OperationId
   /**
    * The region that owned the range when that region was evacuated or lost. `meridian region return` gives the range back to
-   * it. The same as `owner` once the range is back. Absent: nobody gets it back; records of 0.2.0 lack the field too.
+   * it. The same as `owner` once the range is back. Absent: nobody gets it back; release 0.2.0 never set the field.
    */
   readonly returnTo?: RegionId | undefined
   /**
@@ -100,7 +107,7 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
    * a barrier from an earlier freeze, after which writes have resumed, never counts.
    */
   readonly freezeId?: OperationId
-  /** The same as `operation` while the range is frozen for a merge of its shards. Otherwise it means nothing. */
+  /** Equals `operation` while the range is frozen for a merge of its shards. Any other value is to be ignored. */
   readonly merging?: OperationId
   /**
    * Present from the commit of a merge until all regions of the range have the new shard. The range's bounds do not change
@@ -120,8 +127,7 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
   readonly cutFor?: readonly OperationId[]
   /**
    * No write was lost between these two generations: only splits, merges and planned transfers led from one to the other. They
-   * mean nothing once the range has another generation than `losslessTo`, so a takeover need not reset them. See
-   * `losslessSince` in lossless.ts.
+   * mean nothing once the range has another generation than `losslessTo`, so a takeover need not reset them.
    */
   readonly losslessFrom?: Generation
   readonly losslessTo?: Generation

@@ -4,7 +4,7 @@ import { READERS_SQL } from './readers-sql.ts'
 
 // The SQL that supports a proxy when it routes a write of global rows. These rows belong to no tenant. Only one database, the home,
 // writes them, and the others (readers) replicate them. So a proxy sends such a transaction to the home, and after the commit waits
-// for the readers (`readers-sql.ts`). Otherwise a client could create a user, and then fail a foreign key to it in its own region.
+// for the readers (`READERS_SQL`). Otherwise a client could create a user, and then fail a foreign key to it in its own region.
 //
 // This file adds `check_visit`, which a deferred trigger calls at the commit of a visit: a transaction that was routed to the home,
 // although it has named a tenant that another region may own. The function finds out from the transaction's table locks how it has used
@@ -16,7 +16,22 @@ import { READERS_SQL } from './readers-sql.ts'
 
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 
-/** What a proxy calls around a global write, with the rights of an application. */
+/**
+ * What a proxy calls around a global write, with the rights of an application.
+ *
+ * `check_visit` reads three settings of the transaction. The `visitor` setting is the tenant's key, in hex after an `x`.
+ * `meridian.globals` lists the global tables that it has written, each as ` OID;`. `meridian.global` names the first of them, for
+ * the error. `check_relocated` refuses advisory locks and unreplicated tables, which are not the same in every database.
+ *
+ * `meridian.listed_table` has Meridian's tables, and those with a `tenant_column` are the tenant tables. By the lock on each:
+ *
+ * - RowExclusiveLock is a write. The triggers that refuse writes to another region's tenants have checked it already.
+ * - AccessShareLock is a plain read. It passes if the home has a usable copy of the tenant, and the transaction is not
+ *   serializable.
+ * - RowShareLock passes only if a foreign key explains it: one from a written global table to this table, or one from this table
+ *   after the delete of a global row, which writes `meridian.tombstone`.
+ * - Every other lock is refused.
+ */
 export const PROXY_SQL = `${READERS_SQL}
 -- Runs at the commit of a transaction that was routed to the home. Unless the home owns its tenant, it has at best used a
 -- replica, and the owner knows nothing of its reads and locks. So row locks, serializable reads and reads without a replica

@@ -22,11 +22,22 @@ const HOME_TENANTS = (['bigint', 'uuid', 'text'] as const)
  * `replay` gets a table, an operation, and the tenants that will be written:
  *
  * 1. It fixes the settings under which the script's values are parsed, and enters replica mode if the role may.
- * 2. It fails if a trigger, rule or foreign key action of the application would still fire.
- * 3. In replica mode, it runs the fence for each tenant, and queues the checks at the commit by an insert into a temporary table.
+ *    `mode` is `R` if it is in that mode, and otherwise `O`, as in `pg_trigger.tgenabled`.
+ * 2. It fails if a trigger, rule or foreign key action of the application would still fire. The bits 4, 8 and 16 of `tgtype`
+ *    mean INSERT, DELETE and UPDATE. In mode `O` it ends here, because the ordinary checks still run.
+ * 3. `note_replica_write` has the table's new unique values reserved in all regions later, as the triggers for that do not fire.
+ * 4. `meridian.admit` runs the fence for each tenant. An insert into a temporary table queues the checks at the commit:
+ *    `replayed`, and `at_commit`, which checks the lease again if the fence has admitted anything (`HAS_GATE`).
  *
  * `replayed` is the deferred trigger of that table. For each foreign key and each deferrable unique or exclusion constraint that the
  * operation can have broken, it builds and runs a query for a violating row. Where it can, it reads only the rows of these tenants.
+ *
+ * - `has_new`: the constraint's own table may have new rows. `has_gone`: the table to which it refers may have lost rows.
+ * - `is_global`: the operation has written global rows, which belong to no tenant.
+ * - `of_tenants` is the condition for the rows of these tenants. `meridian.listed_table` has each table's tenant column.
+ * - After the delete of a global row, keys with NO ACTION or RESTRICT (`a`, `r`) are checked for all tenants. Other actions are
+ *   carried out from the row's tombstone, the record of the delete that is replicated to all regions.
+ * - `operators` are the constraint's own. A unique index has none, and uses the equality of its operator class (strategy 3).
  */
 export const REPLAY_SQL = `
 create or replace function meridian.replay(target regclass, operation text, tenants text[]) returns void language plpgsql as $$

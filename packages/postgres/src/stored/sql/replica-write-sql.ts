@@ -14,7 +14,19 @@ import { ALLOWS_DDL } from '../setting-values.ts'
  * bulk load or a user's subscription would go on writing to a tenant that has moved away, and the owner would never get the rows.
  *
  * The guard calls it for each row that no stream of Meridian has brought. Two writers pass, because they maintain copies: the
- * agent's role, and a session with `meridian.ddl = on`, which all of Meridian's own connections have.
+ * agent's role, and a session with `meridian.ddl = on`, which all of Meridian's own connections have. So does a migration.
+ *
+ * `admit_replica` does this:
+ *
+ * 1. It finds out once whether the session is the worker of a user's subscription, and keeps that in `meridian.subscriber`.
+ * 2. From PostgreSQL 16 on (`SKIPS_ORIGINS`), streams do not pass on what such a worker writes. So `refuse_origin` raises an
+ *    error there if any stream reads this database. If none does, no standby could take over, and the worker can do
+ *    without the check at the commit.
+ * 3. `note_replica_write(0)` asks the agent to add the missing claims. 0 stands for all tables.
+ * 4. `meridian.admit` is the fence's check of the tenant. It returns true if the transaction needs one more check at its commit,
+ *    in which `at_commit` makes sure that the database still may write.
+ * 5. `meridian.accepted` caches the tenant, so that the guard lets its next rows pass without this call. The prefix `=` tells a
+ *    tenant with an empty name from an empty setting.
  */
 export const replicaWriteSql = (type: KeyType): string => `
 -- An insert schedules the check of the fence at the commit. No row stays in this table.

@@ -1,7 +1,7 @@
 import { BY_INDEX, COPY_LOCK } from './copy-sql.ts'
 import { HAS_NOTED_RESTART } from './worker-restart-sql.ts'
 
-// A cache for the guard (`guard-sql.ts`), the replica trigger that applies a tenant's rows only from one subscription (stream).
+// A cache for the guard, the replica trigger that applies a tenant's rows only from one subscription (stream).
 // The table `meridian.copy` names that stream for each range of tenant keys, and a query of it for each transaction would be
 // most of the guard's cost. So an apply worker keeps the list of the key ranges that its stream may write. The list only admits
 // rows: for any other key, the guard asks the table.
@@ -26,7 +26,10 @@ const WRITER = `pg_sequence_last_value('meridian.copy_writer')`
 /** A bound as text that sorts like its key. The prefix keeps the empty key from vanishing. */
 const boundOf = (key: string): string => `('x' || encode(${key}, 'hex'))`
 
-/** SQL: the list of this session is valid for the stream `own`. Evaluate it under the lock of the stream. */
+/**
+ * SQL: the list of this session is valid for `own`, the name of the worker's stream. Evaluate it under the stream's advisory
+ * lock, which keeps the stream's ranges from changing until the worker commits.
+ */
 export const HAS_SOURCE_LIST = `current_setting('${LIST_VERSION}', true) = concat(own, ' ', ${WRITER})`
 
 /**
@@ -35,10 +38,25 @@ export const HAS_SOURCE_LIST = `current_setting('${LIST_VERSION}', true) = conca
 export const isInSourceList = (key: string): string =>
   `width_bucket(${boundOf(key)} collate "C", string_to_array(current_setting('${LIST}', true), ' ')) % 2 = 1`
 
-/** A condition on `meridian.copy`: the stream `own` writes these keys. A row without a version is from 0.4.0, whose streams need no guard. */
+/**
+ * A condition on `meridian.copy`: the stream `own` writes these keys. A row without a version is from release 0.4.0, whose
+ * streams need no guard.
+ */
 export const IS_SOURCE = '(stream = own or version is null) is true'
 
-/** The script is idempotent. */
+/**
+ * The script is idempotent. The trigger `only_agent`, which must fire first, refuses changes of the table by other roles.
+ *
+ * `list_sources` makes no list in two cases:
+ *
+ * - The worker has yet to record the LSN at which it has restarted (`HAS_NOTED_RESTART`). The guard does that only when it asks
+ *   the table.
+ * - The last writer of the table is this transaction, or is still running.
+ *
+ * A row of `meridian.copy` applies from its `start_key` up to the next row's. So the bounds of the list are the keys at which
+ * `is_own` changes. The last row that may be read counts as not owned, which closes the last range. `BY_INDEX` forces index
+ * scans.
+ */
 export const SOURCE_LIST_SQL = `
 -- The ID of the last transaction that has begun to change meridian.copy.
 create sequence if not exists meridian.copy_writer;

@@ -26,7 +26,10 @@ export const HAS_NOTED_RESTART = `${STAGE} in ('noted', 'marked')`
 /** A PL/pgSQL statement for each replicated transaction that can advance the origin. `own` is the subscription's name. */
 export const NOTE_RESTART = `if (${HAS_NOTED_RESTART}) is not true then perform meridian.note_restart(own); end if;`
 
-/** A PL/pgSQL statement for each mark that follows from the previous one, and so shows that no mark was skipped. */
+/**
+ * A PL/pgSQL statement for each mark whose number follows that of the previous one. Such a mark shows that no mark was skipped,
+ * so the subscription's recorded restarts are deleted.
+ */
 export const FORGET_RESTARTS = `if ${STAGE} is distinct from 'marked' then
       delete from meridian.worker_restart r where r.stream = own;
       perform set_config('meridian.restart', 'marked', false);
@@ -36,6 +39,10 @@ export const FORGET_RESTARTS = `if ${STAGE} is distinct from 'marked' then
  * The table of restarts, and `note_restart`, which Meridian's replica triggers call inside an apply worker. In the worker's first
  * transaction, the progress of the replication origin is still that from before the restart (700 in the example), and is stored as
  * `from_lsn`. In the next transaction, it is the end of the first commit (900), and is stored as `to_lsn`.
+ *
+ * `applied` is that progress as a number. While it equals the stage, the worker is still in its first transaction, and there is
+ * nothing new to record. It is null in a table synchronization worker, or if the role may not read it: the stage is then `noted`
+ * at once. A `stream` is a subscription, and a row of the table says that it has applied no commit between the two LSNs.
  */
 export const WORKER_RESTART_SQL = `
 -- The restarts of a subscription's apply worker since its last mark: see WorkerRestart in state.ts. to_lsn is null until

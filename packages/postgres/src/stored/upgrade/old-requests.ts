@@ -1,12 +1,15 @@
 // Keeps mixed transactions committing during a rolling upgrade from release 0.7.0. A mixed transaction writes a tenant in one
 // database, its origin, and also global rows (such as users), which only another database, the home, may commit. The origin's
-// agent (the process that manages it) sends the changes to the home as a signed request, in JSON (`../mixed/protocol.ts`). Its
+// agent (the process that manages it) sends the changes to the home as a signed request, the JSON `document`. Its
 // parents are the global rows to which its foreign keys refer, and its claims are the rows that reserve unique values.
 //
 // A request of 0.7.0 has another signature, and lists its parents as queries, in the field `parents`. A home of 0.7.0 runs these
 // queries, and checks no foreign key without them. A later home never runs them, but compares them with its own.
 
-/** The functions of 0.7.0 that `install` leaves in place for running commits. The first agent of a later release drops them. */
+/**
+ * The functions of 0.7.0 that `install`, the command that upgrades Meridian's SQL in a database, leaves in place for running
+ * commits. The first agent of a later release drops them.
+ */
 export const OLD_REQUEST_FUNCTIONS = ['mixed_signature', 'mixed_cipher', 'parent_queries'] as const
 
 /** SQL: `install` has upgraded this database, but its agent is still that of 0.7.0. */
@@ -23,16 +26,26 @@ const wordsOf = (query: string): string => `array(select unnest(string_to_array(
 export const isOldParentSql = (query: string): string =>
   `${wordsOf(query)} in (select ${wordsOf('given')} from jsonb_array_elements_text(document -> 'parents') given)`
 
-/** SQL for the request `document` as a home of 0.7.0 needs it. The queries are derived here, and never taken from the request. */
+/**
+ * SQL for the request `document` as a home of 0.7.0 needs it. `meridian.required_parents` derives the queries from the request's
+ * changes, so no SQL text from a request is ever passed on.
+ */
 export const FOR_OLD_HOME = `document || jsonb_build_object('parents', array(select meridian.required_parents(document)))`
 
-/** A JSON path condition for a change that frees a claim which the origin's copy lacks. A home of 0.7.0 would refuse it for ever. */
+/**
+ * A JSON path condition for a change that frees a claim which the origin has not replicated yet. A home of 0.7.0 would refuse it
+ * for ever. A change has the row before (`old`) and after (`new`), so `new == null` is a delete. Only a claim that a later home
+ * accepts from an outdated replica has `writers`. Each stored claim has a random `stamp`, so an `old` without one was never seen.
+ */
 const FREES_UNSEEN = 'exists(@.writers) && @.new == null && !exists(@.old.stamp)'
 
 /** SQL: the request `document` has such a change. */
 export const HAS_UNSEEN_CLAIMS = `jsonb_path_exists(document, '$.changes[*] ? (${FREES_UNSEEN})')`
 
-/** SQL for the request `document` without such changes. The origin's next repair frees those claims. */
+/**
+ * SQL for the request `document` without such changes. Those claims are freed later, when the origin's agent next repairs its
+ * claims.
+ */
 export const WITHOUT_UNSEEN_CLAIMS = `jsonb_set(document, '{changes}', jsonb_path_query_array(document, '$.changes[*] ? (!(${FREES_UNSEEN}))'))`
 
 /** A query that tells whether a home has the schema of a later release than 0.7.0. */

@@ -86,11 +86,15 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
   // Decoding sees only WAL that is on disk, and an apply worker does not wait for that. A row lock makes a commit flush.
   await durably(db, () => db.query('select from meridian.stream where name = $1 for update', [stream.name]))
   const state = await readOverview(db)
-  // `at` is the position that each copy has reached. If it is `doubted`, the copy may lack commits, and gets no exact list.
+  // `promotion.copies` are the copies that have exactly the former primary's rows. Each becomes a part: keys whose changes are
+  // decoded from `lsn` on. `at` is the position that it has reached. If that is `doubted`, the copy may lack commits, and is left
+  // out.
   const parts = promotion.copies
     .map((copy) => ({ ...keysOf(copy), lsn: promotion.endedLsn + 1, copy, at: reachedBy(state, copy, progress) }))
     .filter(({ at }) => !at.doubted)
+  // The list is complete only if each copy that the stream feeds is among the parts.
   const followers = copiesOn(local, stream.name).length
+  // The subscription's replication origin, which marks its commits in this database's WAL.
   const origin = `pg_${oid}`
   const slots = [`meridian_list_${newId()}`, `meridian_list_${newId()}`] as const
 
@@ -109,11 +113,14 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
     await copySlot(db, slots[1], { slot: slots[0], lsn: start.localLsn })
     const storeAll = async (): Promise<number> => {
       let entries = 0
+      // A piece is what one lost transaction has changed in one part. A large transaction has several. `piece.lsn` is the
+      // source's.
       for await (const piece of decodeLost(db, slots[1], parts, appliedUnder(origin))) {
         const named = mixed.get(piece.lsn)
         if (piece.changes.size === 0 || (named && notLost.has(named.request))) continue
         const entry = entryOf(piece, { id: formatLsn(piece.lsn), source, ...named })
         const { shard, position } = piece.part.copy
+        // `generation` and `superseded_by` count the range's owners before and after the loss. A promotion changes no owner.
         await db.query(
           `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
            values ($1, $2, $2, $3, $4, $5, $6)`,
@@ -126,6 +133,7 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
       await storeCopies(db, local, copies)
       return entries
     }
+    // `durably` runs one transaction that is flushed to disk. `OUTPUT` are settings under which values print alike everywhere.
     return durably(db, storeAll, OUTPUT)
   }
 
@@ -149,8 +157,8 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
 interface Loss {
   readonly start: AppliedMark | undefined
   /**
-   * The mixed transactions whose commit the source has lost, by its LSN. The database of the tenant may list such a
-   * transaction too, under the same id.
+   * The mixed transactions whose commit the source has lost, by its LSN. `request` identifies the transaction in both of its
+   * databases. The database of the tenant may list it too, under the same `id`.
    */
   readonly mixed: ReadonlyMap<number, { readonly id: string; readonly request: string }>
 }
@@ -162,6 +170,8 @@ async function findLoss({ db, self }: StepContext, slot: string, origin: string,
   let start: AppliedMark | undefined
   let localLsn = 0
   let sourceLsn: number | undefined
+  // The publication `APPLIED_MARKS` has two tables: `meridian.mark`, and `meridian.applied_mixed`, in which each mixed
+  // transaction leaves its `request`, and the `xid` of its half in the tenant's database.
   for await (const message of peekMessages(db, slot, undefined, APPLIED_MARKS)) {
     if (message.kind === 'begin') [localLsn, sourceLsn] = [message.commitLsn, undefined]
     else if (message.kind === 'origin' && message.name === origin) sourceLsn = message.lsn
@@ -184,6 +194,9 @@ async function findLoss({ db, self }: StepContext, slot: string, origin: string,
 /**
  * Adds an entry to the quarantine, once for each promotion, which says that the list cannot be complete. Other entries have the
  * range's generation, which counts its changes of owner. This one has 0, because no owner has changed.
+ *
+ * The entry has the id `UNLISTED`. `owned` spans all keys of the source, and `endedMs`, the time of the last mark that the
+ * promoted server has, identifies the promotion.
  *
  * @param isListed whether the quarantine lists all that the stream has brought
  */

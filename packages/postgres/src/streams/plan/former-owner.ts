@@ -25,7 +25,11 @@ import type { ActionOf, Facts, Planned } from './step.ts'
 //   the rows may differ from the owner's. A position with a `barrier` was taken after all writes had stopped, as in a planned
 //   move, so nothing was lost after it. Any other position is open-ended.
 
-/** Where in the WAL the list of lost transactions begins, and why it is incomplete, if it is. */
+/**
+ * - `from`: the LSN at which the list of lost transactions begins, and a slot that can decode from there.
+ * - `unchanged`: the position from which the rows can follow the new owner without being copied again, if the list is empty.
+ * - `gap`: why the list is incomplete, if it is.
+ */
 type Loss = Pick<ActionOf<'list-lost'>, 'from' | 'unchanged' | 'gap'>
 
 // The reasons that the quarantine gives for an incomplete list.
@@ -40,6 +44,7 @@ const MERGED = 'the copy of the new owner is older than a merge of these ranges'
  * part of it. The list is owed even if this database is not a standby of the range.
  */
 export function planList(facts: Facts, copy: Ownership): Planned[] {
+  // A successor must be later than this ownership, and the control plane must not have assigned its keys to a still later owner.
   const isNewest = (ownership: Ownership): boolean =>
     ownership.position.generation > copy.position.generation &&
     overlapping(facts.assignments, ownership).every(({ generation }) => generation <= ownership.position.generation)
@@ -49,17 +54,22 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
+    // If a promotion (a failover to a physical standby) may have caused a gap, no operator is waited for. The rows that differ
+    // from the new owner's go into the quarantine instead of being kept.
     const savesRows = [copy, successor].some((ownership) => mayLackByPromotion(facts, ownership))
     const list = { kind: 'list-lost', on: part, copy: part, successor, savesRows } as const
     const taken = successor.history[facts.self]
     // `taken` is how far the successor had applied this database's writes. Normally this database still has all of those.
     if (taken === undefined || hasInItsPast(facts.local, taken) !== false)
       return { ...list, ...lossOf(facts, part, successor) }
-    // The successor has writes of this database that are missing here, so this database was restored from a backup.
-    // Unless it has taken writes since, the successor has all its rows. But what the takeover lost is unknown.
+    // The successor has writes of this database that are missing here, so this database was restored from a backup, and has
+    // nothing to decode. `isOlder`: it has taken no writes since, so the successor has all its rows. Otherwise the list has a
+    // gap.
     const isOlder = copy.position.wallMs <= taken.wallMs && !taken.doubted
     if (!isOlder || !isOpenEnded(taken))
       return { ...list, from: undefined, unchanged: undefined, gap: isOlder ? undefined : RESTORED }
+    // The successor has all rows, but took over without a barrier, so what the takeover lost is unknown. Say that in the
+    // quarantine, and give the rows up (`keeps: false`). `was` is the position that must exist elsewhere before they are deleted.
     const voided = { ...keysOf(part), state: 'void', shard: successor.shard, was: taken } as const
     return { kind: 'note-unlisted', on: part, copy: voided, successor, why: RESTORED, keeps: false }
   })
@@ -76,6 +86,7 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
 function endedSuccessors(facts: Facts, copy: Ownership): Ownership[] {
   if (!allAnswer(facts)) return []
   const copiesOf = (keys: KeyRange): Copy[] => reachable(facts).flatMap(({ copies }) => within(copies, keys))
+  // Some database still needs the rows, and all rows that exist are from that ended ownership.
   const isOnlySource = (ended: Ownership): boolean => {
     const others = copiesOf(ended)
     return (
@@ -102,6 +113,7 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
     const slot = slotReaching(facts.local, at)
     // A position of release 0.4.0 names its subscription's slot, which has confirmed no row that the successor lacks.
     const own = usableSlot(facts.local, at.slot)
+    // `restarts` are restarts of the successor's apply worker. Commits before `lsn` that they have skipped are lost too.
     const from =
       slot && at.lsn !== undefined
         ? { slot: slot.name, lsn: at.lsn, ...(at.restarts && { restarts: at.restarts }) }
@@ -115,7 +127,8 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
     if (taken.barrier !== ownership.position.barrier) return after(taken, taken, doubt)
     return { from: undefined, unchanged: ownership.position, gap: doubt }
   }
-  // From here on, the successor has none of this ownership's writes, and may lack earlier ones too.
+  // From here on, the successor has none of this ownership's writes, and may lack earlier ones too. If the ownership has replaced
+  // several (`isMerged`), some of its keys have commits before `since`, which the list would miss.
   if (ownership.isMerged) return after(ownership.since, undefined, MERGED)
   const lacked = Object.values(ownership.history).find(
     (had) => had !== undefined && lacks(facts, successor, had, had.node === ownership.base?.node),
@@ -131,6 +144,8 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
  * @param isBase whether this database's ownership began at `had`
  */
 function lacks(facts: Facts, successor: Ownership, had: Position, isBase: boolean): boolean {
+  // The earlier owner is the successor itself, so it has these writes unless it was restored from a backup. `isKnownToWriter`
+  // says whether the database that wrote up to a position still has it, and is undefined if that database cannot tell.
   if (isInOwnership(had, successor)) return isKnownToWriter(facts, had) === false
   const has = successor.history[had.node]
   if (has === undefined || has.doubted || fallsShort(has, had)) return true

@@ -37,7 +37,7 @@ import type { Facts, Promotion } from './step.ts'
 //   is `leading`. The range's generation rises with each new owner.
 // - A position is a point in an owner's writes: its node, boot, time (`wallMs`) and LSN.
 
-/** The last boot of a database that had ended by the time `untilMs`. */
+/** The last boot of a database that had ended by the time `untilMs`. `endedMs` is null for the running boot. */
 const lastEndedBoot = ({ boots }: Overview, untilMs: number): Boot | undefined =>
   boots
     .filter(({ endedMs }) => endedMs !== null && endedMs <= untilMs)
@@ -90,9 +90,11 @@ export function mayHaveLostCommits(facts: Facts, node: NodeId): boolean {
 export function mayRewind(facts: Facts, { name, kind, source }: Stream): boolean {
   const { local } = facts
   const last = lastEndedBoot(local, Infinity)
+  // `unready` counts the tables whose initial copy has not finished.
   if (kind !== 'steady' || last?.endedByPromotion !== true || subscriptionOf(local, name)?.unready !== 0) return false
-  // Not if the source's commits wait for this stream. This database would then count as having every acknowledged commit, while
-  // it still lacks some that its former primary has confirmed.
+  // Not if the source's commits wait for this stream, according to its last mark or its `synchronous_standby_names`. This
+  // database would then count as having every acknowledged commit, while it still lacks some that its former primary has
+  // confirmed.
   const mark = markOf(local, name)
   return (
     mark !== undefined &&
@@ -104,7 +106,7 @@ export function mayRewind(facts: Facts, { name, kind, source }: Stream): boolean
 /**
  * Describes the promotion at the source of a steady stream, if one has ended the boot that sent the stream's last mark. Undefined
  * if there was none, or the source owns nothing any more. The result's `copies` are those whose lost commits can be listed
- * exactly.
+ * exactly. `endedLsn` is the last LSN of the former primary that the promoted server has.
  */
 export function promotionAt(facts: Facts, stream: Stream): Promotion | undefined {
   const { local, assignments } = facts
@@ -116,7 +118,7 @@ export function promotionAt(facts: Facts, stream: Stream): Promotion | undefined
   const [first, last] = [owned[0], owned.at(-1)]
   if (first === undefined || last === undefined) return undefined
   // The copy must be complete, with no reason to think that its rows differ (`isDoubted`), and two more things must hold.
-  // - The range is still assigned in the same generation. Otherwise it may have a new owner, which may have the transactions.
+  // - The control plane still assigns the range in the same generation. Otherwise a new owner may have the transactions.
   // - The promoted server still has the same ownership. If the start of that ownership is itself among the lost commits, the
   //   server's rows are not those that this stream had brought at `endedLsn`.
   const isListable = (copy: StreamCopy): boolean => {
@@ -129,6 +131,7 @@ export function promotionAt(facts: Facts, stream: Stream): Promotion | undefined
   return {
     endedLsn: boot.endedLsn,
     endedMs: boot.endedMs,
+    // One range that spans all keys of the source, and the shard under which the loss is reported.
     owned: { start: first.start, end: last.end, shard: (copies[0] ?? first).shard },
     // `tables` and `columns` are digests of the schema. No exact list is possible if the two databases differ in them.
     copies: source.tables === local.tables && source.columns === local.columns ? copies.filter(isListable) : [],

@@ -46,6 +46,10 @@ export function planSlots(facts: Facts): Step[] {
   return [...facts.local.slots.flatMap((slot) => planSlot(facts, slot)), ...planRetentionSlot(facts)]
 }
 
+/**
+ * `on` is the name that the step locks. `overLimit` says that a subscriber loses WAL that it needed, which is logged as a
+ * warning.
+ */
 const drop = ({ name }: Slot, why: string, overLimit = false): Step => ({
   kind: 'drop-slot',
   on: name,
@@ -79,9 +83,10 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   if (reader === undefined) return [drop(slot, 'its reader is no database of this pool')]
   const theirs = peerState(facts, reader)
   if (isUnneeded(facts, slot, reader)) return [{ ...drop(slot, 'the two databases share no range'), afterMs: idleMs }]
+  // Keep a slot that is in use, whose reader does not answer, or whose reader has a record of the stream.
   if (slot.active || theirs === undefined || streamOf(theirs, slot.name) !== undefined) return []
-  // A subscriber creates the slot before it records the stream, so it gets time for that. The slot of a finished
-  // initial copy needs no such delay.
+  // A subscriber creates the slot before it records the stream, so it gets time for that. The slot of a finished initial copy
+  // needs no such delay. A mark's `handover` names such a stream, once the steady stream has taken its ranges over.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
   return [{ ...drop(slot, UNREAD), ...(!isDone && { afterMs: STREAM_CREATION_GRACE_MS }) }]
 }
@@ -110,8 +115,10 @@ const isForeign = (facts: Facts, { system }: { readonly system: string }): boole
 function isUnneeded(facts: Facts, { name }: Slot, reader: NodeId): boolean {
   const [{ local }, theirs] = [facts, peerState(facts, reader)]
   if (local.copies.length === 0) return true
+  // Only a steady stream whose publication's row filter has no keys can be unneeded.
   if (theirs === undefined || filterFor(local, reader)?.keys.length !== 0 || streamOf(theirs, name)?.kind !== 'steady')
     return false
+  // The stream feeds no copy, the databases share no keys that either could replicate again, and the reader's agent is gone.
   return (
     copiesOn(theirs, name).length === 0 &&
     common(liveKeys(local.copies), liveKeys(theirs.copies)).length === 0 &&
@@ -145,7 +152,8 @@ function planRetentionSlot(facts: Facts): Step[] {
     .filter((needed) => needed >= confirmed && local.lsn - needed <= limits.slotBytesMax)
     .reduce((a, b) => Math.min(a, b), local.lsn)
   if (lsn <= confirmed) return []
-  // While a long transaction is open, each advance reads all WAL since its start, and frees none.
+  // The shorter delay is for an advance that frees a good amount of WAL. While a long transaction is open (`forgottenWriter`),
+  // each advance reads all WAL since its start, and frees none.
   const isLarge =
     retentionSlot.retainedBytes > ADVANCE.bytes && lsn - confirmed > ADVANCE.bytes / 16 && !forgottenWriter(facts)
   const afterMs = local.lsn - confirmed > limits.slotBytesMax ? 0 : isLarge ? ADVANCE.aboveMs : ADVANCE.belowMs
@@ -183,6 +191,7 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
     markOf(theirs, steady?.name)?.lsn ?? 0,
     usableSlot(local, steady?.name)?.confirmed ?? Infinity,
   )
+  // `oldest` is the floor, because the caller ignores an LSN that the slot has passed, and would then advance the slot further.
   const streamed = steady === undefined ? [] : [Math.max(oldest, durableLsn)]
   return [...streamed, ...stoppedLsnsOf(theirs.copies, ownerships, steady?.name)]
 }
@@ -195,8 +204,11 @@ const stoppedLsnsOf = memo(
   (copies: readonly Copy[], ownerships: readonly Ownership[], steady: string | undefined): number[] => {
     const lsns = ownerships.flatMap((ownership) =>
       overlapping(copies, ownership).flatMap((copy) => {
+        // Rows that are given up (`void`), or whose initial copy is running, cannot take over.
         if (copy.state === 'void' || copy.state === 'copying') return []
         if (copy.state === 'following' && copy.stream === steady) return []
+        // `since` is where the ownership began. A copy that has moved on to another owner has this one's position in its
+        // `history`. `firstMissingLsn` is the LSN from which on it may lack commits.
         const { node, lsn = 0 } = ownership.since
         const reached = copy.position.node === node ? copy.position : copy.history[node]
         return [Math.max(lsn, firstMissingLsn(reached ?? {}))]

@@ -23,6 +23,7 @@ import type {
 //   operator's emergency command that opens it without a lease.
 // - A stream is a logical subscription with its slot, and a filter is the row filter of its publication.
 // - A mark is a numbered heartbeat row in the streams, and a position is a place in an owner's WAL.
+// - A peer is the database of another region. All share one set of tenants, the keyspace.
 // - A takeover is a failover to another region, and the new owner's ownership is the successor. A promotion is a failover to a
 //   physical standby inside a region. Both can lose writes, which go into the quarantine: the table `meridian.lost`.
 
@@ -71,7 +72,7 @@ export interface AgentLimits {
   readonly lockWaitMs: number
   /** How long a change of the schema may pause writes, ms. */
   readonly pauseMs: number
-  /** How long running writers may go on when a move or a pause stops the writes, ms. The default is that of `DrainOptions`. */
+  /** How long running write transactions may go on when a move or a pause stops the writes, ms. Absent: the fence's default. */
   readonly writerGraceMs?: number
 }
 
@@ -125,7 +126,10 @@ export interface Facts {
   readonly isStrict?: boolean | undefined
   /** The global tier's record of the synchronous standby. Absent if the agent keeps none. */
   readonly recorded?: Recorded | undefined
-  /** Set while commits wait for several streams: their `synchronous_standby_names`, and the LSN that all have confirmed. */
+  /**
+   * Set while commits wait for several streams of the synchronous standby: the `synchronous_standby_names` that lists them, and
+   * the LSN that all have confirmed.
+   */
   readonly awaited?: { readonly names: string; readonly confirmed: number } | undefined
   readonly limits: AgentLimits
   /**
@@ -159,7 +163,8 @@ export interface Promotion {
 export type Action =
   // Steps of an owner.
   //
-  // Announces to the standbys that this database takes the shard's writes, and opens the fence if `opens` is set.
+  // Announces to the standbys that this database takes the shard's writes, and opens the fence if `opens` is set. `parts` are
+  // the copies that it has of the shard's keys, from which the ownership continues.
   | {
       readonly kind: 'begin-ownership' | 'open-fence'
       readonly assignment: Assignment
@@ -176,8 +181,10 @@ export type Action =
     }
   // Stops the writes of a range that this database has lost, and records their end.
   | { readonly kind: 'retire-ownership'; readonly copy: Ownership }
+  // The first makes the fence refuse all writes of the shard. The second deletes the fence's record of it.
   | { readonly kind: 'close-fence' | 'remove-fence-row'; readonly shard: ShardId }
-  // Copies a range from a stopped copy of `peer`, for a new owner that has no complete copy.
+  // Copies a range from a stopped copy of `peer`, for a new owner that has no complete copy. `isHome` marks the copy of the
+  // global rows, which belong to no tenant and are read by all.
   | { readonly kind: 'fetch-rows'; readonly peer: NodeId; readonly from: StillCopy | Ownership; readonly isHome?: true }
   // Sends the mark at which a standby's permanent stream takes over from the stream of its initial copy.
   | { readonly kind: 'hand-over-keys'; readonly stream: string; readonly parts: readonly Ownership[] }
@@ -185,8 +192,7 @@ export type Action =
   //
   // Records an empty copy for keys of which the tables have no rows.
   | { readonly kind: 'claim-keys'; readonly shard: ShardId; readonly keys: KeyRange }
-  // Deletes the old rows, and starts the initial copy. `isHome` marks the copy of the global rows, which all tenants
-  // read.
+  // Deletes the old rows, and starts the initial copy from the owner, `peer`.
   | { readonly kind: 'copy-rows'; readonly peer: NodeId; readonly ownership: Ownership; readonly isHome?: true }
   // Gives a complete but outdated copy up, as soon as a new copy from `peer` can begin.
   | {
@@ -202,6 +208,7 @@ export type Action =
   | { readonly kind: 'abandon-copy'; readonly copy: Copy; readonly why: string }
   // Makes a removed standby's copy void, if the region confirms that it is not needed.
   | { readonly kind: 'release-copy'; readonly copy: Copy }
+  // Deletes the rows of a copy that is given up.
   | {
       readonly kind: 'delete-rows'
       readonly copy: Copy
@@ -211,7 +218,10 @@ export type Action =
       readonly peer?: NodeId
     }
   // Steps of a subscriber.
+  //
+  // Creates the permanent stream from `peer`. With `failover`, its slot is to survive a promotion there.
   | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
+  // These start or stop the subscription, or make it learn the tables that were added to its publication.
   | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }
   // Sets whether the apply worker flushes each commit at once (the subscription's `synchronous_commit`).
   | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
@@ -256,7 +266,8 @@ export type Action =
       /** The position of the saved rows, if they are needed only until the database that wrote them answers again. */
       readonly at: Position | undefined
     }
-  // Drops saved rows if their writes are known to be elsewhere (`isKnown`), and otherwise leaves them to the operator.
+  // Drops saved rows if their writes are known to be elsewhere (`isKnown`), and otherwise leaves them to the operator. `at`
+  // identifies them by the JSON of their position.
   | { readonly kind: 'settle-saved'; readonly shard: ShardId; readonly at: string; readonly isKnown: boolean }
   // The step of a former owner: decodes the transactions that the new owner lacks into the quarantine.
   | {
@@ -283,6 +294,7 @@ export type Action =
   | { readonly kind: 'release-forced'; readonly released: ReadonlyMap<ShardId, readonly Assignment[]> }
   // Stop and resume the writes of all shards, as for a schema change.
   | { readonly kind: 'pause-writes' | 'resume-writes' }
+  // These two add keys to the row filter of a publication, or remove them. `reader` is the database that subscribes to it.
   | {
       readonly kind: 'widen-filter'
       readonly name: string
@@ -295,6 +307,7 @@ export type Action =
   // The retention slot has no subscriber. It retains the WAL from which lost transactions are decoded.
   | { readonly kind: 'create-retention-slot' }
   | { readonly kind: 'advance-retention-slot'; readonly lsn: number }
+  // `overLimit`: the subscriber has lagged too far, and loses WAL that it needed. That is logged as a warning.
   | { readonly kind: 'drop-slot'; readonly name: string; readonly why: string; readonly overLimit: boolean }
   // Steps of synchronous mode. They change `synchronous_standby_names`, and its record in the global tier.
   | {
@@ -305,9 +318,11 @@ export type Action =
     }
   /** Shuts the fence, ends the commits that wait without acknowledging them, and only then resets the setting. */
   | { readonly kind: 'stop-writes' }
+  /** Reads the global tier's record, which becomes {@link Facts.recorded}. */
   | { readonly kind: 'read-record' }
   /** Records that commits need not wait for `standby`. If that is undefined, the record is deleted. */
   | { readonly kind: 'record-alone'; readonly standby: NodeId | undefined }
+  /** Records that commits wait for `standby`, through its `stream`. `names` is the value of `synchronous_standby_names`. */
   | { readonly kind: 'record-in-step'; readonly standby: NodeId; readonly stream: string; readonly names: string }
 
 export type ActionOf<Kind extends Action['kind']> = Action & { readonly kind: Kind }

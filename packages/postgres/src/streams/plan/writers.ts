@@ -18,12 +18,13 @@ import type { Facts } from './step.ts'
 const BLOCKING_MS = 30_000
 /**
  * When a transaction is reported although no copy waits for it: from the age `ms`, or from `withWalMs` if the WAL that
- * it retains is at least this `share` of the limit.
+ * it retains is at least this `share` of `slotBytesMax`, the lag at which a subscriber's slot is dropped.
  */
 const FORGOTTEN = { ms: 300_000, withWalMs: 5_000, share: 1 / 4 }
 
 function describe({ pid, gid, database, ageMs }: Writer): { readonly what: string; readonly remedy: string } {
   const open = `in the database ${database} has been open for at least ${formatMs(ageMs)}`
+  // `gid` is the name of a prepared transaction, which has no process.
   return gid === null
     ? { what: `a write transaction of process ${pid} ${open}`, remedy: `\`select pg_terminate_backend(${pid})\`` }
     : { what: `a prepared transaction ${open}`, remedy: `\`rollback prepared ${quoteText(gid)}\`` }
@@ -49,7 +50,8 @@ export function blockingWriter({ node, writers: [oldest] }: Overview): string | 
 export function forgottenWriter({ local, limits }: Pick<Facts, 'local' | 'limits'>): string | undefined {
   const [oldest] = local.writers
   if (oldest === undefined || oldest.ageMs < FORGOTTEN.withWalMs || local.retentionSlot === null) return undefined
-  // The transaction holds back every slot, so the slot that retains the least WAL shows how much is due to it.
+  // The transaction holds back every slot, so the slot that retains the least WAL shows how much is due to it. Only Meridian's
+  // slots count, and none that PostgreSQL has invalidated (`lost`).
   const slots = [local.retentionSlot, ...local.slots.filter(({ name }) => isStreamName(name))].filter(
     ({ lost }) => !lost,
   )

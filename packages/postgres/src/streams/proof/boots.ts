@@ -46,6 +46,13 @@ const SYSTEM = '(select system_identifier::text from pg_control_system())'
 /**
  * Reads {@link Signs} from the last recorded boot, the one without an end, if its id is not that of the running server. The
  * retention slot stands for all slots: it is Meridian's slot without a subscriber, which every agent creates.
+ *
+ * - A boot's id is the server's start time, a space, and the OID of `meridian.boot`. The id `''` is the placeholder from the
+ *   installation, before any boot was recorded.
+ * - `isUpgraded`: there is only that placeholder, yet a shard has a running write lease. `gauge('meridian.until_', gate)` reads
+ *   the end of the lease of the shard with the number `gate`.
+ * - `lostSlots` counts only if the database has had ranges of tenants (`meridian.copy`). A new database has no slots yet.
+ * - `isPromoted`: the timeline is new, and the last heartbeat is later than the start of this server, so it was a standby.
  */
 const SIGNS = `
   select id, standing, last_ms as "lastMs", to_jsonb(boot) ? 'ended_by_promotion' as "recordsPromotions",
@@ -85,7 +92,10 @@ export async function unrecordedRestore(db: Database): Promise<'recovery target'
   return signs.lostSlots ? 'lost slots' : undefined
 }
 
-/** Makes the agent advance the sequences past the ids of all other databases: see `ids/skip-used-ids.ts`. */
+/**
+ * Makes the agent advance the sequences past the ids that other databases have from this one, which a restored database would
+ * otherwise use again. `ids_checked` lists the databases for which that is done, so this empties the list.
+ */
 const CHECK_IDS = `update meridian.restore set ids_checked = '{}'`
 
 /** Records where the last boot ended, unless this start of the server has its row. Call it before any mark is written. */
@@ -94,6 +104,7 @@ export function recordBoot(db: Database): Promise<void> {
     await db.query('lock table meridian.boot in exclusive mode')
     const [signs] = await rows<Signs>(db, SIGNS)
     if (signs === undefined) return
+    // After a recovery or a promotion of the same system, the last replayed LSN is where the previous boot's commits end.
     await db.query(
       `update meridian.boot set ended_ms = $1, ended_lsn = case when $2 then pg_last_wal_replay_lsn() - '0/0' end
        where ended_ms is null`,
@@ -105,9 +116,10 @@ export function recordBoot(db: Database): Promise<void> {
       standingOf(signs),
     ])
     if (standingOf(signs) === 'restored') await db.query(CHECK_IDS)
+    // Some of Meridian's tables store OIDs and column numbers, which a dump does not preserve.
     if (signs.hasNewOids || signs.isOtherSystem) await db.query(ADAPT_TO_RESTORED_CATALOG)
-    // After a dump or `pg_upgrade`, subscriptions may not know how far they were. Flag each as having skipped transactions
-    // (a hole).
+    // After a dump or `pg_upgrade`, subscriptions may not know how far they were. Flag each as having skipped transactions (a
+    // hole), in `meridian.proof`. The `term` of a received mark is the id of its subscription.
     if (signs.isOtherSystem) {
       await db.query(`delete from meridian.proof;
         insert into meridian.proof (id, has_hole) select term, true from meridian.mark where term <> ''`)
@@ -125,7 +137,7 @@ export async function setStanding(db: Database, standing: Standing): Promise<voi
 }
 
 /**
- * Lets the agent of a restored database register, although the region has seen a later state of it.
+ * Lets the agent of a restored database register with its region's servers, which refuse it because they have seen a later state.
  *
  * @param acceptsLoss its ranges open with the rows that it has, even if a standby has later ones or does not answer
  */

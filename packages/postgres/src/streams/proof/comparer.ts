@@ -41,10 +41,11 @@ const POLL_EVERY_MS = 500
 const BEHIND_MS_MAX = 5_000
 /** A transfer that has not polled for this long counts as ended. */
 const UNPOLLED_MS_MAX = 15_000
-/** After this time a transfer goes on despite `isReady`, although its standbys will have to copy the rows again. */
+/** After this time a transfer goes on although this database is not ready. Its standbys must then copy the rows again. */
 const UNREADY_MS_MAX = 60_000
 /** After a background comparison, the next one waits this many times as long as it took. */
 const REST_FACTOR = 20
+/** How many passes for transfers may run at once. */
 const RUNNING_MAX = 2
 /** After this many failed comparisons in a row, the error is reported to the transfer. */
 const FAILURES_MAX = 3
@@ -64,6 +65,7 @@ interface TransferRequest {
   readonly operation: string
   readonly copies: readonly StreamCopy[]
   readonly stream: string
+  /** The subscription and apply worker under which the comparison was requested. */
   readonly worker: string
   readonly failures: string[]
   readonly firstMs: number
@@ -81,6 +83,7 @@ interface Pass {
   readonly stop: LinkedAbort
 }
 
+/** Changes with the replicated tables, their columns, and the count of schema changes that have paused all writes (`freezes`). */
 const schemaDigestOf = ({ tables, columns, schema }: Overview): string => `${tables} ${columns} ${schema.freezes}`
 
 function workerOf(local: Overview, stream: string): string {
@@ -101,6 +104,8 @@ export function fingerprintOf(
   owner: Overview | string | undefined,
 ): string | undefined {
   const { node, columns } = local
+  // The owner must answer, and have the same schema. `UNFENCED` means that a table is gone or lacks Meridian's triggers. `node`
+  // is null until an agent has run in this database.
   if (
     typeof owner !== 'object' ||
     schemaDigestOf(owner) !== schemaDigestOf(local) ||
@@ -108,10 +113,11 @@ export function fingerprintOf(
     node === null
   )
     return undefined
-  // A restored owner lacks rows. That difference would bar the one copy that has them from taking over. The standing
-  // `resumed` means that the owner has passed its check for a restore.
+  // An owner that was restored from a backup lacks rows. That difference would bar the one copy that has them from taking over.
+  // So the owner must have passed its check for a restore (`resumed`), or still have the last mark that this standby has applied.
   const mark = markOf(local, stream.name)
   if (mark && owner.standing !== 'resumed' && hasInItsPast(owner, mark) !== true) return undefined
+  // The publication must have exactly the replicated tables (`current`), and the stream must have left nothing out (`isSound`).
   const publication = owner.publications.find(({ name, current }) => current && name === publicationOf(stream, node))
   if (publication === undefined || !isSound(local, stream.name) || !subscriptionOf(local, stream.name)?.running)
     return undefined
@@ -136,8 +142,9 @@ export class Comparer {
   readonly #passes = new Set<Pass>()
   /** By stream, since when its copies have been waiting for a background pass. */
   readonly #dueMs = new Map<string, number>()
+  /** No background pass starts before this time. */
   #restsUntilMs = -Infinity
-  /** The end of the shorter rest that holds for copies in doubt. */
+  /** The end of the shorter rest that holds for copies in doubt. It lasts as long as the last background pass took. */
   #urgentFromMs = -Infinity
 
   constructor(options: ComparerOptions) {
@@ -229,6 +236,7 @@ export class Comparer {
     const [local, peer, nowMs] = [session.state, peers.get(stream.source), clock.nowMs()]
     const [mark, fingerprint] = [markOf(local, stream.name), fingerprintOf(local, stream, peer?.state)]
     if (!peer || !mark || fingerprint === undefined || local.nowMs - mark.wallMs > BEHIND_MS_MAX) return
+    // A pass is aborted when the owner stops answering (`peer.silence`).
     const begin = (copies: readonly StreamCopy[], requests: readonly TransferRequest[] = []): void =>
       void this.#pass(
         { stream, copies, requests, schemaDigest: schemaDigestOf(local), stop: new LinkedAbort(signal, peer.silence) },
@@ -246,14 +254,16 @@ export class Comparer {
         waiting,
       )
 
-    // Copies that differed stay unproven and are compared again, because an operator may have repaired the rows.
+    // `mark.compared` is the fingerprint at the last background pass. If it has changed, all copies of the stream are due. Copies
+    // that differed stay unproven and are compared again, because an operator may have repaired the rows.
     const hasNewFingerprint = mark.compared !== fingerprint
     const due = copiesOn(local, stream.name).filter(
       ({ unproven }) => hasNewFingerprint || (unproven && !unproven.lasts),
     )
     if (due.length === 0 && !hasNewFingerprint) return void this.#dueMs.delete(stream.name)
     // A background pass normally waits `idleMs`, and for the rest that follows the previous pass. A stream that was compared
-    // before and has restarted is the likeliest to have a hole, so it does not wait `idleMs`.
+    // before and has restarted is the likeliest to have a hole, so it does not wait `idleMs`. Nor does one without copies, whose
+    // pass only stores the fingerprint.
     const waitMs = hasNewFingerprint && (mark.compared || due.length === 0) ? 0 : idleMs
     const restedMs = Math.max(getOrInsert(this.#dueMs, stream.name, () => nowMs) + waitMs, this.#restsUntilMs)
     // Until its doubt has ended, a copy cannot take over automatically in a failover. So it waits only for the shorter rest.
@@ -309,6 +319,7 @@ export class Comparer {
     fingerprint: string,
   ): Promise<Map<StreamCopy, 'equal' | Difference>> {
     const { session } = this.#options
+    // With `clientCheckMs`, PostgreSQL notices a closed connection, and stops the query of an aborted pass.
     const [owner, standby] = await Promise.all([
       connectUntil(peer.address, { applicationName: 'meridian compare', clientCheckMs: 1_000 }, stop.signal),
       session.connect(stop.signal, { clientCheckMs: 1_000 }),
@@ -336,6 +347,8 @@ export class Comparer {
     for (const [copy, difference] of differences) if (isCurrent(copy)) answers.set(copy, difference)
     await session.forSteps.use((db) =>
       durably(db, async () => {
+        // Only a background pass covers all copies that are due, so only it stores the fingerprint. Polls return it as
+        // `mark.compared`.
         if (requests.length === 0)
           await db.query(
             'insert into meridian.proof (id, compared) values ($1, $2) on conflict (id) do update set compared = $2',
@@ -354,6 +367,7 @@ export class Comparer {
 function partsToUpdate(state: DatabaseState, copy: StreamCopy, answer: TransferRequest['answer']): StreamCopy[] {
   if (answer === undefined)
     return following(state, copy).flatMap((part) => (part.unproven ? [] : [{ ...part, unproven: {} }]))
+  // A difference in a shared table (`isShared`) is no fault of this copy.
   const unproven = answer === 'equal' || answer.isShared ? undefined : { difference: answer.text }
   // A doubt that arose during the comparison stays: the rows may have been read before the change that caused it.
   const staysInDoubt = ({ unproven: doubt }: StreamCopy): boolean =>

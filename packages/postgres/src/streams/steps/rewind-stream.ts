@@ -23,11 +23,12 @@ const REACHES = `confirmed_flush_lsn <= '0/0'::pg_lsn + $1::numeric and wal_stat
 export async function rewindStream({ db, self, local, connectTo }: StepContext, stream: Stream): Promise<void> {
   const { name } = stream
   const [source] = await Promise.all([connectTo(stream.source), stopSubscription(db, name)])
+  // The last LSN of the source that this database has applied. Undefined if that is unknown: the stream is then dropped.
   const lsn = await appliedLsn(db, name)
   const rewind = async (): Promise<number | undefined> => {
-    // The source must have a slot for this database at every moment. Before a write of global rows, `meridian.await_readers`
-    // waits on that slot until the home has the source's latest rows, and without a slot it would not wait. So a temporary slot,
-    // which ends with the connection, bridges the replacement.
+    // The source must have a slot for this database at every moment. If this database is the home, the source waits on that slot
+    // before a write of global rows, until the home has the source's latest rows. Without a slot it would not wait. So a
+    // temporary slot, named like a stream of this database, bridges the replacement. It ends with the connection.
     const interim = streamName(newId(), self)
     await source.query(
       `select pg_copy_logical_replication_slot(slot_name, $2, true) from pg_replication_slots where slot_name = ${RETENTION_SLOT_SQL} and ${REACHES}`,

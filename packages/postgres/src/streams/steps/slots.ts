@@ -6,12 +6,13 @@ import { dropSlot } from '../../stored/remove-streams.ts'
 import type { LostFrom } from '../plan/step.ts'
 
 // The SQL with which the agent, the process that manages a database, creates, advances and copies logical replication slots. Its
-// planner decides when (`plan/slots.ts`).
+// planner decides when.
 //
 // The retention slot has no subscriber, and keeps WAL for two cases. After a failover to another region, this database lists the
 // transactions that its standby had not applied, by decoding a copy of that slot. And if another region's database loses commits
 // in the promotion of its physical standby, this database lists those that it had already applied.
 
+/** SQL that turns a parameter with an LSN as a count of bytes into a `pg_lsn`. */
 const lsnOf = (parameter: string): string => `'0/0'::pg_lsn + ${parameter}::numeric`
 
 /** Creates a slot, which waits for every open write transaction of the server. Returns the server's time afterwards, in ms. */
@@ -44,7 +45,11 @@ export async function advanceRetentionSlot(db: Database, lsn: number): Promise<v
   await db.query(`select pg_replication_slot_advance(${RETENTION_SLOT_SQL}, ${lsnOf('$1')})`, [lsn])
 }
 
-/** Makes a temporary slot that begins at `lsn`. @throws MeridianError UNAVAILABLE if `slot` has passed it. */
+/**
+ * Makes a temporary copy of `slot` that begins at `lsn`, from which lost transactions can be decoded.
+ *
+ * @throws MeridianError UNAVAILABLE if `slot` has passed that LSN
+ */
 export async function copySlot(db: Database, name: string, { slot, lsn }: LostFrom): Promise<void> {
   await db.query('select pg_copy_logical_replication_slot($2, $1, true)', [name, slot])
   const advanced = await value(

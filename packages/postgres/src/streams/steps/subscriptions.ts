@@ -21,6 +21,7 @@ export interface Source {
   readonly major: number
 }
 
+/** Runs a statement that contains the source's connection string. `executeSecretly` keeps its text out of the server log. */
 async function withConninfo(db: Database, source: Source, statement: (conninfo: string) => string): Promise<void> {
   const password = await passwordOf(source.address)
   try {
@@ -60,6 +61,7 @@ export async function subscribe(
   const consumeOid = 'select oid, lo_unlink(oid) from lo_create(0) oid'
   const options = [
     `create_slot = false, enabled = false, streaming = off, copy_data = ${copies}`,
+    // Apply rows as the subscription's owner, as PostgreSQL 15 does, and not as the owner of each table.
     ...(source.major >= 16 ? ['run_as_owner = true'] : []),
   ]
   const create = (conninfo: string): string =>
@@ -70,7 +72,8 @@ export async function subscribe(
     await withConninfo(db, source, create)
     // Another session may have taken that oid in between.
     if (hasOwnRemainder(await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name]))) {
-      // In the statement above, this option would cause a warning, which the server logs with the password.
+      // With `origin = none`, the source sends only its own writes, so no row returns to its sender. In the statement above, this
+      // option would cause a warning, which the server logs with the password.
       if (source.major >= 16) await db.query(`alter subscription ${quoteName(name)} set (origin = none)`)
       return
     }
@@ -82,7 +85,10 @@ export async function subscribe(
 export const reconnect = (db: Database, name: string, source: Source): Promise<void> =>
   withConninfo(db, source, (conninfo) => `alter subscription ${quoteName(name)} connection ${conninfo}`)
 
-/** An SQL expression for the LSN up to which a subscription has applied. Managed services grant one function or the other. */
+/**
+ * An SQL expression for the LSN up to which a subscription has applied. `oid` is SQL for the subscription's oid, after which its
+ * replication origin is named. Managed services grant one function or the other.
+ */
 export async function originProgressSql(db: Database, oid: string): Promise<string> {
   return (await value(db, `select ${MAY_READ_ORIGIN.progress}`))
     ? `pg_replication_origin_progress('pg_' || ${oid}, true)`

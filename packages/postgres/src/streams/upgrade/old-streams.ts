@@ -16,7 +16,8 @@ import type { Facts } from '../plan/step.ts'
 // which corrects the agent's plan in each round. `Facts` has the last polled state of this database (`local`) and of its peers.
 //
 // A mark is a heartbeat row in a stream, and has `oldTerm` only in an old stream. A copy is a database's record of its rows of a
-// range, and a transfer is the planned move of a range. An assignment's `learners` are the standbys of its range.
+// range, and is `void` if they are given up. A transfer is the planned move of a range. An assignment is the control plane's
+// order for a range: with the role `leader` this database owns it, and `learners` are its standbys.
 
 export const isOldStream = ({ oldPublication }: Stream): boolean => oldPublication !== undefined
 
@@ -47,9 +48,12 @@ export function upgradeObstacle(facts: Facts, keys: KeyRange): string | undefine
 /** Why the subscriber must drop this old stream. Undefined if it need not. */
 export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefined {
   const [{ local }, source] = [facts, peerState(facts, stream.source)]
+  // A `fetch` is a one-time copy for a new owner that lacks the rows, and the planner ends it by its own rules. `installed` is
+  // false while Meridian's SQL is being installed or removed.
   if (!isOldStream(stream) || stream.kind === 'fetch' || !local.installed) return undefined
   if (markOf(local, stream.name)?.oldTerm?.ended) return 'its term has ended'
-  // Both databases have the same tables, but the subscription does not. `resumed`: the source has passed its restore check.
+  // `tables` is a digest of table names: both databases have the same tables, but the subscription does not. A source counts only
+  // when it is `resumed`, which means that its agent has checked, after the server's start, that no restore has set it back.
   const isLacking = source?.standing === 'resumed' && source.tables === local.tables && stream.tables !== local.tables
   return isLacking ? 'it lacks a table' : undefined
 }
@@ -61,7 +65,11 @@ export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefin
 export function isKeptForList(facts: Facts, slot: Slot): boolean {
   const { local, self } = facts
   if (!isOldSlot(local, slot)) return false
-  /** How far another database's rows have this database's writes. If an old stream ended there, the position names its slot. */
+  /**
+   * The last position in this database's WAL that a peer's copy has applied. It is the copy's own `position` if this database was
+   * its last owner, and otherwise its `history` of former owners has it. If an old stream ended there, the position names its
+   * `slot`.
+   */
   const placeOf = (copy: Copy): Position | undefined =>
     copy.state === 'void' ? undefined : copy.position.node === self ? copy.position : copy.history[self]
   return ownOwnerships(local.copies).some(
@@ -70,6 +78,9 @@ export function isKeptForList(facts: Facts, slot: Slot): boolean {
       ownership.state === 'retired' ||
       reachable(facts)
         .flatMap(({ copies }) => overlapping(copies, ownership).map(placeOf))
+        // A peer's rows stopped at this slot, so a takeover from them would lose what the slot still has. The generation rises
+        // with each new owner: a position from before this ownership began (`since`) belongs to an earlier one, and does not
+        // count.
         .some((at) => at?.slot === slot.name && at.generation >= ownership.since.generation),
   )
 }
@@ -79,6 +90,7 @@ export const isDismissed = ({ local, assignments }: Facts, slot: Slot): boolean 
   slot.active &&
   isOldSlot(local, slot) &&
   ownOwnerships(local.copies)
+    // The name of an old slot contains the id of the ownership that it sends.
     .filter(({ position }) => position.term === idOfStream(slot.name))
     .flatMap((ownership) => overlapping(assignments, ownership))
     .some(({ role, learners }) => role === 'leader' && !learners.some((node) => isReadBy(slot.name, node)))
