@@ -97,7 +97,7 @@ function read(sql: string, backslashes: boolean): SqlShape {
   return shape ?? PLAIN
 }
 
-/** The first words of each statement. A literal is `?`. */
+/** The first words of each statement, and `set_config` wherever it occurs. A literal is `?`. */
 function* headsOf(sql: string, backslashes: boolean): Generator<string> {
   const isSingle = !sql.includes(';')
   let words: string[] = []
@@ -113,7 +113,7 @@ function* headsOf(sql: string, backslashes: boolean): Generator<string> {
     if (kind === 'sign' && word === ';' && depth === 0) {
       if (words.length > 0) yield words.join(' ')
       words = []
-    } else if (words.length < HEAD_WORDS) words.push(word)
+    } else if (words.length < HEAD_WORDS || word.endsWith('set_config')) words.push(word)
     else if (isSingle) break
   }
   if (words.length > 0) yield words.join(' ')
