@@ -68,7 +68,7 @@ function startSession(random: Random) {
   let heard = Buffer.of()
   const client = new Peer(toySocket((bytes) => (heard = Buffer.concat([heard, bytes]))))
   const send = wireTo(client)
-  const events = { onHeld() {}, onMove() {}, onEnd: (error) => expect.soft(error).toBeUndefined() }
+  const events = { onHeld() {}, onMove() {}, onRoute() {}, onEnd: (error) => expect.soft(error).toBeUndefined() }
   new Session(client, destinations, upstream, events).start(Buffer.alloc(8))
   heard = Buffer.of()
 
