@@ -12,13 +12,17 @@ import { isCatalogFresh } from './facts/catalog.ts'
 import type { RoutedSession } from './routed-session.ts'
 
 /**
- * Counts the statements of one transaction that depend on where tenants live, so that the dry run of a move can name them.
- * `regional` lists what the session is content to share only within its region, such as advisory locks.
+ * Counts the statements that depend on where tenants live, so that the dry run of a move can name them. A session gets a new
+ * counter after each transaction, unless the client has pipelined the next one. `regional` lists what the session is content to
+ * share only within its region, such as advisory locks, so that a move does not break it.
  */
 export class StatementCounter {
   /** What the statements of the open transaction block have done. */
   #block: TransactionNeeds | undefined
-  /** Undefined until a statement has begun or ended a block. A pipeline can send several transactions through one counter. */
+  /**
+   * Follows the BEGIN and COMMIT that were sent, because the status in ReadyForQuery lags in a pipeline. Undefined before the
+   * first.
+   */
   #isInBlock: boolean | undefined
 
   /** Counts a statement that has been analyzed for its route. */
@@ -36,11 +40,13 @@ export class StatementCounter {
     const { destinations, server, tenancy, longTexts } = session
     const { catalog } = destinations
     const hasTenant = tenancy.current !== undefined
+    // A BEGIN or COMMIT must be noted even if it is not sampled.
     this.#enter(session)
     if (!catalog.takesSample(systemClock.nowMs())) return
     // The call is made for its side effect: it starts to load the schema if the proxy's copy is missing or outdated.
     if (!hasTenant) isCatalogFresh(session)
-    // If the schema is not loaded yet, `analyzeSample` keeps the statement, and counts it later.
+    // Until the schema is loaded, `analyzeSample` keeps the text, and later counts it as a statement without a tenant. That
+    // would be wrong for one with a tenant, which is therefore skipped meanwhile.
     const sampled = hasTenant ? catalog.analyze(statement, server) : catalog.analyzeSample(statement, server)
     if (sampled !== undefined) return this.count(session, sampled.analysis, regional)
     // A text that is too costly for the main thread is analyzed by a worker thread, and counted apart from its transaction.

@@ -108,7 +108,10 @@ export function cancellationOf(session: SessionContext): SqlError | 'waits' | un
   // An earlier statement may still fail, and one request cancels only one statement.
   if (!session.isAnswered()) return 'waits'
   if (type !== CLIENT.execute) pendingCancel.hasSparedBegin = watch.isBegin && isFollowed(session)
-  // The request spares a BEGIN with statements behind it, a ROLLBACK, and a replayed message whose response the client has.
+  // Three messages must not fail:
+  // - a BEGIN with statements behind it, which would otherwise each commit by themselves;
+  // - a ROLLBACK, whose failure would leave the transaction block open;
+  // - a replayed message whose response the client already has, and which cannot get a second one.
   if (pendingCancel.hasSparedBegin || watch.ending() === 'rollback' || replay?.letFail(type) === false) return undefined
   return CANCELED
 }

@@ -57,9 +57,9 @@ interface Facts {
   /** The indexes that were written without their claims since the last poll. */
   readonly written: readonly string[]
   /**
-   * For each claimed index, a text that changes with its definition and its trigger. It changes once more when the transactions
-   * have ended that were writing before the index was claimed. Its first word is `since`, the ID of the transaction that began to
-   * claim the index.
+   * For each claimed index, a text whose change makes a repair due. Its first word is `since`, the ID of the transaction that
+   * began to claim the index. It changes with the index's definition and its trigger. It changes once more when all
+   * transactions older than `since` have ended, because they may have committed values without claims after the first repair.
    */
   readonly versions: Readonly<Record<string, string>>
 }
@@ -130,9 +130,9 @@ export class ClaimKeeper {
   readonly watch: Watch = {
     name: 'the claims',
     inputs: ['claims'],
-    // The poll also runs when this text changes. It does when a peer restarts (has a new entry in `boots`), is allowed to write
-    // again after that (`standing`), or switches synchronous mode. These can change whether the home is able to commit claims.
-    // Synchronous mode prevents that only at a home with the schema of release 0.7.0.
+    // Whether the home can commit claims depends on its server's settings, whose change this database does not notice. So the
+    // poll also runs when this text changes: when a peer restarts (`boots`), may write again after that (`standing`), or
+    // switches synchronous mode. That mode is an obstacle only at a home with the schema of release 0.7.0.
     memory: () =>
       [...this.#options.peers.values()]
         .map(
@@ -200,7 +200,10 @@ export class ClaimKeeper {
     if (this.#due.size > 0) await this.#repair(db, db, facts)
   }
 
-  /** Another database is the home: this records any obstacle to committing claims there, and repairs over a connection to it. */
+  /**
+   * Another database is the home, so the repair needs a connection to it. This also stores any obstacle to a two-phase commit
+   * with the home. The trigger then lets writes pass without claims, and leaves a note for a later repair.
+   */
   async #workAway(db: Database, facts: Facts, signal: AbortSignal): Promise<void> {
     const peer = facts.home === null ? undefined : this.#options.peers.get(facts.home)
     if (typeof peer?.state !== 'object' || !facts.hasKey) {
@@ -236,8 +239,8 @@ export class ClaimKeeper {
 
   async #repair(db: Database, home: Database, { versions }: Facts): Promise<void> {
     const isInDoubt = await value<boolean>(home, IN_DOUBT)
-    // Wait until this database has replicated all that the home has committed so far. `ask_readers` makes the home's subscribers
-    // confirm their positions at once, and `await_readers` waits for the confirmation of this one.
+    // The repair compares the rows with this database's copy of the claims, so that copy must be current. `ask_readers` makes
+    // the home's subscribers confirm their positions at once, and `await_readers` waits for the confirmation of this one.
     if (home !== db) {
       await home.query('select meridian.ask_readers()')
       if (!(await value(home, 'select meridian.await_readers($1)', [this.#options.session.state.node])))
@@ -249,7 +252,8 @@ export class ClaimKeeper {
       else this.#duplicates.set(index, this.#duplicates.has(index) ? duplicateText(index, repaired) : undefined)
       // An index stays due until a pass finds nothing to change and no duplicate.
       if (isInDoubt || repaired.changes + repaired.duplicates > 0) continue
-      // The comparison of `since` keeps an index unfilled if it was defined anew during the repair.
+      // Once an index is filled, the trigger refuses new values while it lacks the key of the hashes, instead of letting them
+      // pass unclaimed. The comparison of `since` keeps an index unfilled if it was defined anew during the repair.
       await db.query(
         `update meridian.claimed_index set is_filled = true where name = $1 and since::text = split_part($2, ' ', 1) and not is_filled`,
         [index, versions[index]],

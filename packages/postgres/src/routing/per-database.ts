@@ -8,8 +8,8 @@
 // may write a tenant. A local table is not replicated. A route of the kind `ask` makes the proxy fetch a fact, and call again.
 //
 // A session `hasTenant` if it or its transaction has named a tenant, and then runs at that owner. With `hasLastingTenant`, that
-// name outlasts the transaction. Without `hasChecks`, the proxy's checks are switched off, and it only counts what it would
-// refuse.
+// name outlasts the transaction. An operator can switch the proxy's checks off, for all sessions (`hasChecks`) or only for
+// those with a tenant (`hasChecksForTenants`). The proxy then runs and counts what it would refuse.
 
 import { quoteName } from '../db/quoting.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
@@ -34,9 +34,9 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
 }
 
 /**
- * Whether the database owns all tenants. Undefined while the proxy's next poll of it may yet show that it does: the last poll
- * is older than the statement, or has found the state `owner`, in which the database has all ranges but one may be paused for a
- * move.
+ * Whether the database owns all tenants. A no can fail a statement for good, so the answer is undefined while it may still
+ * become yes. That is so if the proxy has not polled the database since the statement arrived. It is also so in the state
+ * `owner`, in which the database has all ranges, but a move may have paused one.
  */
 const ownsAll = ({ database }: Facts): boolean | undefined =>
   database.ownsAll || (database.state === 'owner' || !database.hasPolled ? undefined : false)
@@ -54,7 +54,7 @@ const IS_SAFE: Readonly<Record<PerDatabase, (facts: Facts) => boolean | undefine
   'two-phase': (facts) => facts.session.hasLastingTenant || ownsAll(facts),
   schema: ownsAll,
   roles: ownsAll,
-  // This use is listed only where the local tables are not those that the proxy's other sessions see.
+  // `routeUses` adds this use only where it is unsafe.
   tables: () => false,
 }
 
@@ -71,7 +71,9 @@ export function routeLockStatement({
 }: Facts): Route | undefined {
   if (lock === undefined) return undefined
   const takes = lock.takesSessionLock || lock.takesTransactionLock
-  // A session that does not use that second connection yet needs it only to take a lock while tenants have several owners.
+  // A session that uses the second connection keeps to it, because its locks are there. Any other session has nothing to
+  // release there, so it needs that connection only to take a lock, and not if its own database owns all tenants, and so is the
+  // home.
   if (!session.usesLockConnection && (!takes || database.ownsAll || !database.hasChecks)) return undefined
   if (!transaction.isAnswered) return wait('responses')
   if (transaction.hasFailed) return run('transaction-has-failed')
@@ -96,9 +98,11 @@ export const usesOf = ({ perDatabase, locks, writes }: StatementAnalysis, hasTen
 export function routeUses(analysis: StatementAnalysis, facts: Facts, ofRows: Route): Route {
   const { session, transaction, database, statement, answers } = facts
   let uses = usesOf(analysis, session.hasTenant)
-  // The proxy's sessions without a tenant run in the reading database, so they see only its local tables.
+  // All sessions of this proxy without a tenant run in one database, the reading database. A tenant that leads a session
+  // elsewhere would show it other rows in a local table than those sessions see.
   if (session.hasTenant && !database.isReading && statement.usesLocalTable()) uses = [...uses, 'tables']
-  // The text alone cannot decide these uses. Each has a query that may rule it out, and `confirmedUses` are those that remain.
+  // Some uses depend on the database's state: `CREATE TABLE IF NOT EXISTS t` changes the schema only if `t` is missing. The
+  // proxy runs a query for each of these possible uses, and `confirmedUses` are those that it has not ruled out.
   const { possibleUses = [] } = analysis
   if (uses.length === 0 && possibleUses.length === 0) return ofRows
   // A failed transaction runs nothing, unless the text first ends it or returns to a savepoint.
@@ -122,9 +126,13 @@ export function routeUses(analysis: StatementAnalysis, facts: Facts, ofRows: Rou
 }
 
 /**
- * Narrows the uses down in three steps: `unsafe` ones are not known to work in this database, `unmet` ones are not allowed by
- * `meridian.regional` either, and `checked` ones are those for which the proxy's checks are switched on. If none remains, the
- * statement keeps the route `ofRows`. Otherwise it is refused, after a wait if it is still unknown whether the use is safe.
+ * Refuses a statement for one of its uses, or lets it keep the route `ofRows`. Take NOTIFY as an example:
+ *
+ * - It is `unsafe` unless this database is known to be the home.
+ * - It is also `unmet` unless the session has accepted regional notifications with `meridian.regional`.
+ * - It is also `checked` unless the proxy's checks are off. Only such a use stops the statement.
+ * - It is `refused` if this database is known not to be the home. While that is unknown, as during a move, the statement waits,
+ *   and fails only if the wait runs out.
  */
 function routeCertainUses(
   analysis: StatementAnalysis,

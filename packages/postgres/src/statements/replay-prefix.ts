@@ -3,10 +3,12 @@
 // Meridian's triggers read. Code that analyzes or reports the text uses this file to tell them from the client's own statements.
 
 /**
- * The settings tell the triggers why the transaction runs here:
- * - `visitor`: it was sent to the home, the database that writes the rows that belong to no tenant. The value names its tenant.
- * - `relocated`: it was sent to any other database than that of its session.
- * - `replayed`: it had already written rows that belong to no tenant before it was replayed.
+ * The settings tell the triggers why the transaction runs here. The home is the database that writes the global rows, which
+ * belong to no tenant.
+ * - `relocated`: it has left its session's database, so its commit fails if it has used an unreplicated table or an advisory
+ *   lock.
+ * - `visitor`: it was sent to the home. The value names its tenant, whose rows it may not lock unless the home owns them.
+ * - `replayed`: it may write global rows outside the home, which get there at the commit. The value may have ids to use again.
  */
 const PREFIX = /^(?:set local meridian\.(?:relocated|visitor|replayed) = '\w*'; )+/
 

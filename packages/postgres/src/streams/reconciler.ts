@@ -49,7 +49,7 @@ const ROUTINE: ReadonlySet<Step['kind']> = new Set([
  */
 export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased' | 'record'> {
   readonly connections: Connections
-  /** `isRoutine` says that no step or notification has announced a change. */
+  /** Reads the local state. `isRoutine` says that no step or notification has announced a change, which allows a cheaper read. */
   readonly observe: (isRoutine?: boolean) => Promise<DatabaseState>
   /** Returns the most recently read state, without a query. */
   readonly observed: () => DatabaseState
@@ -277,9 +277,9 @@ export class Reconciler {
       ...('why' in step && { why: step.why }),
     }
     const nodes = [self, ...this.peers.keys()].toSorted()
-    // Twins are clones with the same system identifier. PostgreSQL names table synchronization slots after that and the
-    // subscription's oid, so each twin picks oids by its `place` among the nodes. A peer whose identifier is not known yet counts
-    // as a twin.
+    // PostgreSQL names a table synchronization slot after the subscriber's system identifier and the subscription's oid. Clones
+    // of one server (twins) share that identifier, so their slot names could collide. Each twin therefore picks different oids,
+    // by its `place` among the nodes. A peer whose identifier is not known yet counts as a twin.
     const hasTwin = [...this.peers.values()].some(({ system = local.system }) => system === local.system)
     const twin = hasTwin ? { place: nodes.indexOf(self), count: nodes.length } : undefined
     const begunMs = clock.nowMs()

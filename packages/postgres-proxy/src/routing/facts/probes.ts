@@ -34,7 +34,10 @@ export interface Probed {
   readonly tenants: readonly string[] | undefined
   /** What must hold before the client gets the statement's result. */
   readonly confirmation?: Confirmation
-  /** The list may lack tenants. It can lead to another database, but does not prove that the statement may run in this one. */
+  /**
+   * The list has only the tenants of the keys that a write or lock names, such as `where check_id = 7`, and another database
+   * owns them. That is enough to send the statement there, where it is probed again.
+   */
   readonly isOnlyRoute?: boolean
 }
 
@@ -92,8 +95,9 @@ export function placeOf({ server, destinations }: RoutedSession, tenants: readon
  * and `askBeside` such a connection to the session's database. The extent `local` asks only this database, and `remote` the other
  * owners too. `mayGo` says whether the transaction is free to change its database.
  *
- * Only probes that have followed joins need a confirmation, and only if the statement will take a newer snapshot than they did: a
- * commit in between could join the statement to rows of another tenant.
+ * A confirmation is needed if a probe has read a join column, and not just a tenant column. A commit before the statement's
+ * snapshot could change that column, and so join the statement to rows of another tenant. That cannot happen if the probes and
+ * the statement share a snapshot (`keepsSnapshot`), as under REPEATABLE READ.
  */
 async function probe(
   router: RouterView,
@@ -143,9 +147,9 @@ async function probe(
   if (probing.isOnlyRoute) return { tenants, isOnlyRoute: true }
   const keepsSnapshot = settings.keepsSnapshot && !session.exchange.isIdle
   if (tenants === undefined || !probing.hasFollowedJoins || keepsSnapshot) return { tenants }
-  // Outside a transaction block, a write has committed before its tenants could be confirmed. So it may rely on the probes only
-  // if it writes nothing but tenant rows, and reads none except to write them (`hasOnlyTarget`). A row that it misses then
-  // changes nothing about the others.
+  // Outside a transaction block, a write commits before its tenants could be confirmed, so it must be harmless without that. It
+  // is if the statement writes no global rows, and its target is its only tenant table (`hasOnlyTarget`). For example, a DELETE
+  // then at worst misses another owner's row that has only just begun to match, and still deletes the right rows here.
   if (analysis.writes.size > 0 && session.exchange.status !== IN_TRANSACTION)
     return analysis.probePlan?.hasOnlyTarget === true && analysis.writes.size === 1 ? { tenants } : UNKNOWN
 

@@ -6,11 +6,14 @@
 // `relocate` does that work. `session.ts` reaches it through `reroute` after a refusal of the fence. `naming.ts` and
 // `requests.ts` call it when the proxy sees by itself that a running transaction needs another database or a new snapshot.
 //
-// Global rows belong to no tenant. A mixed transaction writes both a tenant and global rows outside the home. Its global writes
-// are tentative: they go to the local replica, and reach the home only at the commit. A key is an encoded tenant, and a permit
-// is a transaction's right to use its database. A transaction visits a database if the proxy has led it there although the
-// client named no tenant of it. A recording has the messages that a transaction has `sent`, and the responses that its client
-// has `received`. A local table is one that each region has for itself.
+// Global rows, such as users, belong to no tenant. A transaction that also writes a tenant of another region than the home
+// needs two databases, and is called mixed. It runs at the tenant's owner, where its global writes are tentative: they go to
+// the local replica, and reach the home only at the commit.
+//
+// - A recording has the messages that a transaction has `sent`, and the responses that its client has `received`.
+// - A key is an encoded tenant. A permit is a transaction's right to use its database.
+// - A transaction visits a database if the proxy has led it there although the client named no tenant of it.
+// - A local table is not replicated, so each region has its own rows.
 
 import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import { refusal as namedRefusal } from '@meridian/postgres/routing'
@@ -103,7 +106,8 @@ export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, er
   session.recorder.reroutes++
   completeAnswer(session, error)
   const visited = (session.recorder.visited ??= [])
-  // Each of two owners has refused a row of the other, because they read the rows in different orders.
+  // A transaction that writes the tenants 1 and 2 of two owners would go back and forth: the owner of 1 refuses 2, and the
+  // owner of 2 refuses 1. So it fails when an earlier key comes up again after another.
   const isCircle = visited.includes(key) && visited.at(-1) !== key && session.upstream.isOwnedElsewhere(key)
   visited.push(key)
   const obstacle = isCircle ? permanentRefusal(false) : relocate(session, key, isGlobal ? 'global' : 'rows', error)
@@ -164,9 +168,10 @@ export function relocate(
   // generated for them, which the replay gets in a setting. The replay writes those rows tentatively, unless it goes to the
   // home.
   const { replayValue } = session.transaction.globalWrite
-  // Remove the settings that an earlier replay has added. `replayed` asks for tentative global writes. `relocated` and
-  // `visitor` make the commit fail if the transaction has used what only its own database has, such as a local table. A
-  // transaction that returns to its session's database may use those again.
+  // An earlier replay has added settings to the recording that were meant for its destination. For example, `relocated` forbids
+  // local tables, which the transaction may use again if it now returns to its session's database. `work` adds those that the
+  // new destination needs. `visitor`, which asks for the home's check at the commit, is removed only from a transaction that
+  // goes on to a tenant after its global writes (`replayValue`).
   const outdated = [MIXED.replayed, GLOBAL_WRITES.relocated, ...(replayValue ? [GLOBAL_WRITES.visitor] : [])]
   const taken = recorded && outdated.reduce(withoutSetting, recorded)
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
@@ -179,8 +184,10 @@ export function relocate(
   // A replay would run the canceled statement again, and nobody would cancel it a second time.
   if (taken.received.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
     return cannotReplay('one of its statements was canceled')
-  // If the home could not repeat the transaction's reads, it stays: it is replayed here, as a mixed transaction. A database
-  // that cannot commit one refuses the write again, and the second replay goes to the home.
+  // A global write normally takes the transaction to the home. But a replay there would fail if the transaction has locked a
+  // tenant's rows, or has read a tenant of which the home has no replica. Such a transaction stays: it is replayed here, as a
+  // mixed one. If this database cannot commit that, it refuses the write again, and the second replay goes to the home after
+  // all.
   const stays = cause === 'global' && !recorder.hasStayed && shouldStay(session, sent, refusal !== undefined)
   // `target` and `cause` are what the caller has asked for. `key` and `reason` are what is done, and differ only if the
   // transaction stays: it then keeps its present key, as if it needed that key's `rows`.
@@ -269,17 +276,18 @@ export function relocate(
     if (watch.deallocated.length > 0) session.upstream.known = undefined
     for (const [name, { sql, types }] of watch.deallocated)
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
-    // The replay writes global rows at the home if it was sent there for them, or if its new tenant's database happens to be
-    // the home. The home may not own the transaction's former `tenant`, so its commit must check how that tenant's rows were
-    // used.
+    // The home may have only a replica of the transaction's former `tenant`, which is not enough for a row lock, for example.
+    // So a replay that writes global rows at the home gets a check at its commit. That includes one which goes there for
+    // another tenant that the home happens to own.
     const visitsHome = reason === 'global' || (writesGlobal && !tenancy.isAwayFrom(session.destinations.homeKey))
     const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined, mayTakeSnapshot)
-    // The setting `MIXED.replayed` tells the database to write global rows tentatively. Its `value` is:
-    // - after a wait for the home, the same as in the last replay, if there was one;
-    // - for a transaction that stays, the constant `mayStay`;
-    // - for one that has written only global rows, `kept`: an `x` followed by the ids that the first attempt has generated,
-    //   which the replay uses again. They would not match `currval`, so a transaction that calls it gets the `x` alone;
-    // - otherwise undefined, and no setting is added.
+    // A database outside the home refuses a global write that comes before any use of its tenants. The setting `MIXED.replayed`
+    // asks it to make the write tentative instead. Three kinds of replay get a `value` for it:
+    // - One after a wait for the home keeps its route, and so also the value of the last replay, if any.
+    // - One that stays gets `mayStay`, which asks for tentative writes if this database can commit them.
+    // - One that has written only global rows must generate the same ids again, because the client may have seen them.
+    //   `replayValue` is an `x` followed by those ids. `currval` fails after an id was reused, so a transaction that calls it
+    //   gets the `x` alone, and new ids.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
     const value = cause === 'home' ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
     recorder.replayedWith = value

@@ -12,14 +12,17 @@ import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 // SQL, `writer` is the tenant of the written row, `holder` the tenant that has the value afterwards, and `claimant` the tenant
 // of the existing claim. The stamp of a claim is a random value that each write replaces.
 //
-// Another database never writes its copy of the claims, not even to undo the write before the commit, as it does with the
-// application's global rows (rows without a tenant). Replication would carry the write and its undoing to the home, whose apply
-// worker would wait for the prepared claim. In synchronous mode, where commits wait for another region, the commit that decides
-// about the prepared claim would in turn wait for that worker.
+// The application's global rows (rows without a tenant) are written outside the home too, and undone before the commit. That
+// would deadlock for claims in synchronous mode, where commits wait for another region:
+// 1. The write and its undoing are replicated to the home, whose apply worker waits for the lock of the prepared claim.
+// 2. The prepared claim waits for the commit of the tenant's database.
+// 3. That commit waits for the home's apply worker.
+// So only replication ever writes a copy of the claims.
 //
-// A database's copy of the table lacks the claims of its own latest commits, until replication brings them back. Example: tenant 42
-// inserts the slug `summit`, and deletes it before the claim has arrived. So a change names the tenants that have written the value,
-// and the home merges it: it replaces the claim of any of these tenants, whatever the copy has shown. This is safe because the
+// A database's copy of the table lacks the claims of its own latest commits, until replication brings them back. Example:
+// tenant 42 inserts the slug `summit`, and deletes it a moment later. The copy shows no claim to delete, but the home has one,
+// which would block the slug. So the change names the tenants that have written the value (`writers`, here 42), and the home
+// replaces or deletes the claim of any of them, whatever the copy has shown. This is called a merge. It is safe because the
 // application's unique index lets only one transaction at a time write the value.
 //
 // A deferrable index gives no such guarantee, and neither does a row without a tenant, which any region may write. Such a change names
@@ -36,7 +39,8 @@ const IS_SERIALIZABLE = `current_setting('transaction_isolation') = 'serializabl
 /**
  * The script is idempotent. The trigger calls `change_claim`, and `is_held` says whether any row has the value afterwards.
  *
- * - At the home, it calls `write_claim`. If some database is in synchronous mode, `write_claim_briefly` limits the wait for a lock.
+ * - At the home, it calls `write_claim`. If some database is in synchronous mode, a wait for a locked claim can be a deadlock
+ *   across regions, which PostgreSQL cannot detect. `write_claim_briefly` then gives up soon, and the proxy retries.
  * - Elsewhere, it calls `record_claim`, which keeps one row of `meridian.pending_claim` for each value, with the old and the new claim
  *   as JSON (images). For the first such row, `schedule_claims` queues the deferred trigger that runs the two-phase commit. That
  *   trigger calls `take_pending_claims`, and the home applies each change with `merge_claim`, `replace_claim` or `insert_claim`.
@@ -54,13 +58,17 @@ const IS_SERIALIZABLE = `current_setting('transaction_isolation') = 'serializabl
  * - `refuse_for_now` raises an error after which the proxy waits, and runs the transaction again.
  * - An insert into `meridian.commit_turn` queues the deferred trigger. A SERIALIZABLE transaction that has already made one, but
  *   has an empty {@link PENDING}, has run RESET ALL. Its earlier pending claims cannot be found, so it is refused.
- * - `note_duplicate_handling` records whether the write might have survived a duplicate, as with ON CONFLICT. That decides the
- *   error if the home finds one.
- * - `HAS_OLD_AGENT`: during an upgrade, the process that sends the changes to the home is still of release 0.7.0. None is merged
- *   then.
+ * - `note_duplicate_handling` records whether the write might have survived a duplicate, as with ON CONFLICT. Such an
+ *   application expects no 23505, so it gets the retryable 40001 if the home finds a duplicate at the commit.
+ * - `HAS_OLD_AGENT`: during an upgrade, the process that sends the changes to the home is still of release 0.7.0. Changes then
+ *   name no writers, so the home compares stamps.
  *
- * `take_pending_claims` sends an old image only if it is a claim that the copy has shown (it has a stamp), or if a merged delete
- * needs its key. A value that was taken and freed again without such an image is not sent at all.
+ * `take_pending_claims` sends an old image only if the home has a use for it:
+ *
+ * - The copy has shown a claim, so the image has a stamp. The home checks its own claim against that image.
+ * - The copy has shown none, and the change is a merged delete, as for `summit` above. The image tells which claim to delete.
+ *
+ * Otherwise it sends only the new claim, or nothing if the transaction has freed the value again.
  */
 export const claimWriteSql = (type: KeyType): string => {
   const parameters = `claimed_index text, hashed uuid, is_held boolean, holder ${type}, writer ${type}`

@@ -19,7 +19,10 @@ import { CHECK_ORIGIN } from './origin-sql.ts'
 /** The most bounds in one array. PostgreSQL scans a text array linearly, and parses only the arrays that a session reaches. */
 const BOUNDS_MAX = { bigint: 2048, uuid: 1024, text: 64 }
 
-/** The tenants from `low` up to the next span. `lease` numbers a sequence. It and `opening` are null where no shard is open. */
+/**
+ * The tenants from `low` up to the next span. `lease` is the number of the sequence that holds the end of the shard's write
+ * lease. It and `opening` are null where no shard is open.
+ */
 interface Span {
   readonly low: string
   readonly opening: string | null
@@ -27,15 +30,17 @@ interface Span {
 }
 
 /**
- * Writes the open shards into `meridian.admit` as constants, which spares writers a query. The constants are only a cache: they never
- * cause a refusal, and are used only while the fence has this version, by transactions whose snapshot includes this compilation.
+ * Writes the open shards into `meridian.admit` as constants, which spares writers a query. The constants are only a cache, and
+ * never cause a refusal. `admitCopies` are variants of that function for other callers, which get the same body.
  *
  * In the generated function, `held` is the text of `meridian.gates`, and `tag` is the text with which a tenant's entry there
  * ends. So it returns at once for a tenant that the transaction has already written. `CHECK_ORIGIN` refuses a session with a
  * replication origin, whose writes would reach no other region. The fast path is then taken if all of these hold:
  *
- * - `calm + version * CALM_STEP_MS` is in the future. The sequence holds the earliest end of a lease minus that product for the
- *   present version, so the sum is far too low for an older version.
+ * - The shards are unchanged, and all leases still run. One sequence answers both, because reading it is cheap. If the first
+ *   lease ends at the time T, and the shards have version 7, `calm` is `T - 7 * CALM_STEP_MS`. Code compiled for version 7 adds
+ *   that product back, and compares T with the clock. Code for version 6 gets a time more than a day earlier, which has passed.
+ * - The transaction's snapshot includes this compilation. An older snapshot may be from before a tenant moved here.
  * - `held` is short. A transaction with many tenants locks whole shards instead, which `look_up` does.
  * - The session has not set `meridian.token`, the owner's fencing token that it expects, which `look_up` compares.
  */
@@ -84,8 +89,9 @@ end`
  * first entry in `meridian.gates`, which schedules the check at the commit. Otherwise it falls through to `meridian.look_up`.
  *
  * It reads `meridian.calm` again once it has the lock. A change of the shards empties that sequence first, and then looks for
- * writers' locks. So either the change sees this lock, or this writer sees the change. An entry is `
- * OPENING/LEASE/VERSION/TENANT;`.
+ * writers' locks. So either the change sees this lock, or this writer sees the change.
+ *
+ * An entry is a space followed by `OPENING/LEASE/VERSION/TENANT;`, such as `7/3/12/42;` for tenant 42.
  */
 function searchSql(type: KeyType, version: number, spans: readonly Span[]): string {
   const tenant = `tenant${exactly(type)}`

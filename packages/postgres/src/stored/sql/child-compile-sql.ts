@@ -43,7 +43,8 @@ const WATCHES_CHILD = `'%1$s'::regclass is not null`
 /**
  * The static SQL of a copy. It returns the row if its tenant is right or can be filled in, and otherwise falls through to the generic
  * code. `root` is the written table, `own` is the tenant that the row has, and `wanted` is that of its parent. An UPDATE that
- * changes neither the tenant nor the `via` column needs no lookup.
+ * changes neither the tenant nor the `via` column needs no lookup, unless the foreign key has further columns that may have
+ * changed.
  *
  * The arguments of `format` are: 1 the OID of the child, 2 that of the parent, 3 the guard, 4 the tenant column, 5 the `via` column,
  * 6 the lookup, and 7 whether the key has one column. `pg_relation_is_updatable` locks the parent for a moment, which makes the
