@@ -40,8 +40,8 @@ const OUTAGE_MEMORY_MS = 60_000
 /** With this many unanswered queries, a waiting statement causes no further poll. */
 const POLLS_MAX = 256
 /**
- * The most shards that are reported as drained. Each report is a lock in the database. A freeze of more shards costs a round
- * trip.
+ * The most shards that are reported as drained, because each report holds an advisory lock in the database. For any further
+ * shard, a freeze has to recall the lease, and wait a round trip for this proxy's confirmation.
  */
 const REPORTS_MAX = 32
 /** The size limit for a response. The first poll returns all shards. */
@@ -80,7 +80,10 @@ export interface ReadLease extends KeyRange {
   untilMs: number
   /** Transactions may begin. */
   isOpen: boolean
-  /** Polls that were sent before this time do not set `isOpen`. */
+  /**
+   * When the proxy last had a sign that the shard takes no writes, such as a refused write. A poll that was sent earlier may
+   * still answer "open", so it must not set `isOpen` again.
+   */
   doubtedAtMs: number
   /** The number of running transactions that use the lease. */
   users: number
@@ -92,7 +95,11 @@ export interface ReadLease extends KeyRange {
 
 export const isValid = (lease: ReadLease): boolean => lease.state === 'held' && systemClock.nowMs() < lease.untilMs
 
-/** Whether no other database can have owned the key between the two leases. */
+/**
+ * Whether a running transaction whose lease has ended may go on under the `next`. It may if no other database can have owned
+ * the key in between, and so written rows that this one lacks: the generation is the same, or only splits and merges have
+ * changed it.
+ */
 export function continues(lease: ReadLease, next: ReadLease, key: Key): boolean {
   if (lease.token.generation === next.token.generation) return true
   const successor = lease.successors.find((each) => rangeContains(each, key))
@@ -108,6 +115,8 @@ export function doubt(lease: ReadLease): void {
 function end(lease: ReadLease, state: Exclude<ReadLease['state'], 'held'>): void {
   if (lease.state !== 'held') return
   lease.state = state
+  // A recalled lease keeps its time, during which responses may still go to the client. Their statements were sent before the
+  // move could finish, so they have read nothing stale.
   if (state !== 'recalled') lease.untilMs = -Infinity
 }
 
@@ -173,8 +182,9 @@ export class FenceWatch {
   /** The queries that have no response yet, oldest first. */
   readonly #pendingQueries: PendingQuery[] = []
   /**
-   * For each opening whose lease the proxy has given up: only a poll that is sent after this time grants a lease again. The time
-   * is Infinity until `poll` asks for that lease.
+   * For each opening whose lease the proxy has given up: the time after which a poll must be sent to grant a lease again. A
+   * freeze does not wait for a proxy that has reported the shard as drained, so that proxy must hold no lease on it. `release`
+   * therefore sets Infinity. When a statement needs the shard again, `poll` withdraws the report, and sets the present time.
    */
   readonly #releasedAtMs = new Map<number, number>()
   /** Openings that are reported as drained, and since when. */
@@ -408,7 +418,8 @@ export class FenceWatch {
     fields.int32()
     if (fields.string() === PAUSE_CHANNEL) {
       this.#pausedAtMs = systemClock.nowMs()
-      // Connections whose transactions delayed an earlier pause get a fresh start: they may be let through again.
+      // `admission` leaves out the connections whose transactions have delayed an earlier pause. A pool may have given them to
+      // other jobs since, so a new pause ends that exclusion.
       this.admission.forgetAwaited()
       return this.#leases.forEach(doubt)
     }

@@ -3,7 +3,8 @@
 //
 // - From the copy to the owner: the read first waits until the owner shows every commit that the copy may have shown. The copy
 //   can be ahead, because an owner shows a commit only once its synchronous standby has confirmed it.
-// - From the owner to the copy: the read's last response waits until no session can read the copy without what it has seen.
+// - From the owner to the copy: the read's last response waits until the copy has caught up, or is too old for anybody to read.
+//   Otherwise a client could see a new row at the owner, and miss it in its next read of the copy.
 
 import { systemClock } from '@meridian/loop'
 import { refusal } from '@meridian/postgres/routing'
@@ -60,9 +61,12 @@ export class OwnerRead {
   }
 
   /**
-   * Returns the wait that must precede the last responses of an ended transaction, if any. Unlike the wait after a write, it does
-   * not ask the owner for an LSN, because that request is itself a write. The wait is limited. So if the copy stays late, a
-   * session that allows old rows (`allowsOld`) can afterwards read a copy that lacks what it has seen.
+   * Returns the wait of the second rule, for the last responses of an ended transaction, if they need one. It relies on the
+   * owner's periodic heartbeats to show that the copy has caught up. Asking the owner for an LSN would be quicker, but is
+   * itself a write.
+   *
+   * @param allowsOld the session accepts an older copy than others do. The wait has a time limit, so such a session can still
+   * miss a row that it has seen, if the copy stays late
    */
   waitFor(session: RoutedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
     return this.mayWait(session) ? async () => void (await awaitCopy(session, allowsOld)) : undefined

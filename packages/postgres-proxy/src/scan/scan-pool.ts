@@ -10,9 +10,10 @@ import type { Scan, ScanContext, ScanRequest, ScanResponse } from './scan.ts'
 
 const WORKERS_MAX = 3
 /**
- * Texts above this size may not occupy all workers. Parsing takes several hundred bytes for each character. So the analyzer
- * first folds a text, which removes repeated list items such as the rows of VALUES. If it is still as long, it is parsed only
- * while no other such text is.
+ * Texts above this size are large, and two rules apply to them:
+ * - They may not occupy all workers, so that shorter texts need not wait for them.
+ * - Parsing takes several hundred bytes for each character. So a text that is still large after folding, which removes repeated
+ *   list items such as the rows of VALUES, is parsed only while no other such text is.
  */
 const LARGE_BYTES = 128 * 1024
 /** The parser's memory never shrinks, so a worker that has grown beyond this size ends after its scan. */

@@ -38,7 +38,8 @@ export interface ClaimState {
  * - A global table belongs to no tenant, so its `tenant_column` is empty.
  * - `exempt_names` lists all exempt indexes. `with_successors` gives the operator's choices, and the indexes that have replaced
  *   those. So an exempt index that it lacks is a uuid key.
- * - `is_on` is NULL if claims were never switched on or off.
+ * - `is_on` is false if claims were switched off, which makes any `reason` irrelevant. It is NULL if nobody has decided yet. A
+ *   `reason` then comes first, because switching claims on would not protect that index.
  * - `is_filled` means that the existing values have their claims. A database without tenants (`meridian.shard`) need claim none.
  */
 const STATES = `select name as index, state, case when state = 'unprotected' then reason

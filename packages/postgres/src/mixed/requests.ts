@@ -29,8 +29,9 @@ import type { Decision, Prepared } from './two-phase.ts'
 // - The request has the changed global rows. They may include claims, the rows that reserve unique values.
 // - The vote says whether the home has prepared them. The application's transaction waits for it inside its COMMIT.
 // - The decision is whether that transaction has then committed.
-// - The outcome says how both halves have ended. It is `lost` if only the origin has committed. The global rows then go into
-//   the quarantine, the list of lost transactions that an operator reviews.
+// - The outcome says how both halves have ended. It is `lost` if the origin has committed, but the home has rolled back. The
+//   home does that when it cannot reach the origin, and a failover has given the tenant to another database. The global rows
+//   then go into the quarantine, the list of lost transactions that an operator reviews.
 //
 // `coordinator.ts` drives these stages through a `RequestStore`. The home is usually another node: a region's database with its agent.
 
@@ -43,10 +44,15 @@ export interface Request {
   readonly tenant: string | null
   readonly hasOnlyClaims: boolean
   /**
-   * It has only claims that the home accepts even from an outdated replica, so its commit need not wait for their replication.
+   * It has only claims that name the tenants that have written the value. The home can merge such a change into its current
+   * claim, even if this database's replica of that claim was outdated. So the commit need not wait until the claims are
+   * replicated back.
    */
   readonly isMerged: boolean
-  /** It deletes a claim that this database has not replicated from the home yet. */
+  /**
+   * It deletes a claim that this database has not replicated from the home yet. A home of release 0.7.0 cannot apply that, so
+   * the claim may be left over: see `askForRepair`.
+   */
   readonly hasUnseenClaims: boolean
   readonly hasVote: boolean
   /** Without a vote, this is the error that the proxy wants the commit to fail with. */
@@ -82,9 +88,15 @@ type ChangedRow = Readonly<Record<'schema' | 'table', string> & Record<'old' | '
 const EARLIER_KEYS_MAX = 48
 
 /**
- * Creates the key with which new requests are signed and encrypted. Without one, this database accepts no mixed transaction.
- * PostgreSQL generates it, so no statement or parameter can bring it into a log. The previous key stays valid for the requests that
- * are on their way. Still earlier keys stay while a transaction runs whose snapshot may show one of them as the present key.
+ * Creates or replaces the secret key of this database's requests. Without one, the database accepts no mixed transaction.
+ * `key-rotation.ts` calls this at once and then every hour, so that the key in a dump soon becomes useless.
+ *
+ * A request passes through the application's session, but has whole rows, which the home applies with Meridian's privileges. So
+ * the committing transaction encrypts and signs it, and the application can neither read nor forge it.
+ *
+ * PostgreSQL generates the key, so no statement or parameter can bring it into a log. The previous key stays valid for the
+ * requests that are on their way. Still earlier keys stay while a transaction has an old snapshot, because it would sign with
+ * one of them.
  */
 export async function createSecret(db: Database): Promise<void> {
   const random = 'uuid_send(gen_random_uuid())'
@@ -202,7 +214,9 @@ export class RequestStore {
   }
 
   /**
-   * Makes the agent compare all claims with their rows, by noting that any table (0) may have been written without its claims.
+   * Makes the agent compare all claims with their rows, and so free the leftover ones. The coordinator asks for this after a
+   * request with `hasUnseenClaims`, unless the home is known to have deleted those claims. The argument 0 stands for all
+   * tables.
    */
   async askForRepair(): Promise<void> {
     await this.#query('repair', 'select meridian.note_unclaimed(0)')
@@ -255,8 +269,7 @@ export class RequestStore {
 const idsOf = (items: readonly { readonly id: string }[]): string[] => items.map(({ id }) => id)
 
 /**
- * Adds the global rows of a request to the quarantine, the table `meridian.lost`. They are lost because a failover took the
- * transaction's tenant from this database. The entry has:
+ * Adds the global rows of a request with the outcome `lost` to the quarantine, the table `meridian.lost`. The entry has:
  *
  * - The first shard (`first`), to which global rows belong.
  * - The tenant, and its generation here (`owned`), a number that rises with each new owner and so identifies the failover.

@@ -64,7 +64,10 @@ const leavesOf = (filter: Filter): Filter[] => ('parts' in filter ? filter.parts
  * are known so far, through the three methods of `Known`: `comparedIn`, `joinedFrom` and `mayBeNull`.
  */
 export class Probing implements Known {
-  /** A probe has read a column other than a tenant column, so a commit in this database can make the result incomplete. */
+  /**
+   * A probe has read a column other than a tenant column, so a commit in this database can make the result incomplete. Unless
+   * the statement shares the probes' snapshot, the caller may then have to confirm the result with `isUnchanged`.
+   */
   hasFollowedJoins = false
   /** The result may lack tenants. It only chooses the database in which the statement is probed again. */
   isOnlyRoute = false

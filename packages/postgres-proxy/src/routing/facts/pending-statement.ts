@@ -124,7 +124,8 @@ export class PendingStatement {
       }
       // The settings that decide where an advisory lock is taken.
       case 'lock-settings':
-        // The query takes the snapshot of an open transaction, so record how recent the database's copy (`view`) is now.
+        // This query takes the snapshot of an open transaction. `ask` would record how recent the database's copy (`view`) is
+        // at that moment, but `askSettings` does not use it, so that is done here.
         if (facts.transaction.isOpen && subject.checksRows && view !== undefined) transaction.useSnapshot(view)
         return session.locks.askSettings()
       case 'obstacles':
@@ -164,7 +165,10 @@ export class PendingStatement {
     }
   }
 
-  /** Makes the statement wait until the home has this database's commits. Returns undefined if it is known to have them. */
+  /**
+   * Makes a write of global rows wait until the home has this database's commits, because its rows may refer to them. Returns
+   * undefined if the home is known to have them.
+   */
   awaitHome(): Admission | undefined {
     if (this.#isHomeCurrent) return undefined
     const { session } = this.#router
@@ -201,9 +205,9 @@ export class PendingStatement {
   }
 
   /**
-   * Returns the results of the statement's look-ups. If it has none yet, those of the transaction's earlier statements save a
-   * query. They are used only outside the reading database (where sessions without a tenant run), and not for a key that can pass
-   * to another tenant.
+   * Returns the results of the statement's look-ups. If it has none yet, the transaction's earlier results save a query to a
+   * distant owner. So they are not used in the reading database, the nearby one in which sessions without a tenant run. Nor are
+   * they used for a key such as a slug, which may have passed to another tenant's row since.
    */
   #foundFor(part: StatementAnalysis): Found {
     const { session, transaction } = this.#router

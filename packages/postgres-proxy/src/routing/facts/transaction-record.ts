@@ -22,7 +22,7 @@ export class TransactionRecord {
   hops = 0
   /** What ties the transaction to its region, such as `uses NOTIFY`. */
   regional: string | undefined
-  /** A statement has locked rows or changed a role, which no other database could repeat. */
+  /** A statement has locked rows or changed a role. Routing then keeps the transaction here, because a replay would undo that. */
   hasLocked = false
   /** No statement so far may have changed or locked anything. */
   onlyReads = true
@@ -30,20 +30,32 @@ export class TransactionRecord {
   isAcceptedHere = true
   /** A statement may have changed rows in this database, also in WITH or in a function, which no command tag shows. */
   mayHaveWritten = false
-  /** The state of the database's copy of other tenants when the transaction may have taken its first snapshot. */
+  /**
+   * How recent the copy was when the transaction may have taken its first snapshot. Under REPEATABLE READ, the transaction sees
+   * no later rows, even if the copy catches up.
+   */
   snapshot: { readonly view: CopyView; readonly atMs: number } | undefined
   /** The transaction may not restart for a newer snapshot: the client has used this one, or it has restarted once already. */
   isSnapshotFinal = false
-  /** When the transaction began to use its first database. */
+  /**
+   * When the transaction began to use its first database. Routing compares a copy's age with this time, so that the transaction
+   * does not miss commits from before it began.
+   */
   sinceMs = -Infinity
-  /** When the client's last statement arrived. A replay keeps this time. */
+  /**
+   * When the client's last statement arrived, for a statement that needs all commits from before it. A replay keeps this time,
+   * because the client has sent nothing new.
+   */
   arrivedAtMs: number | undefined
   /**
-   * The proxy has replayed the transaction at the home for a global write, without waiting for its database to refuse that write.
+   * The proxy has replayed the transaction at the home for a global write, without waiting for its database to refuse that
+   * write. The proxy has then waited for the home to catch up, so the transaction may read its own tenant from the home's copy.
    */
   wasSentHome = false
   /**
-   * The transaction has left a database that lacks some tenants, whatever database it went to.
+   * The transaction has left a database that lacks some tenants. It may now read even its own region's tenants from a copy, and
+   * must not miss their latest commits. So routing waits for that copy to catch up: under READ COMMITTED, before each
+   * statement.
    */
   isForwarded = false
   portals: OpenPortals | undefined
@@ -66,7 +78,8 @@ export class TransactionRecord {
     if (!isReplaying || this.arrivedAtMs === undefined) this.arrivedAtMs = sinceMs
     if (this.#address === server.address) return false
     if (this.#address === undefined) this.sinceMs = sinceMs
-    // Following a tenant that the client has named is no hop. `isVisiting`: the proxy has led the transaction away from it.
+    // A change of the database counts as a hop only if the proxy has chosen it: the client has named no tenant, or the proxy
+    // has led the transaction away from that tenant's database (`isVisiting`).
     else if (tenancy.current === undefined || tenancy.isVisiting) this.hops++
     this.#address = server.address
     this.hasLocked = this.mayHaveWritten = false

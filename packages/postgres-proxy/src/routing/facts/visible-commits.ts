@@ -9,7 +9,10 @@ import { COPY_LEASE } from '@meridian/postgres'
 import type { CommitProgress } from '@meridian/postgres'
 import type { Ask } from './copy-watch.ts'
 
-/** The least time between two queries, ms: if a statement has arrived since the last query, and if one is still waiting. */
+/**
+ * The least time between two queries, ms. A statement that has `arrived` since the last query needs a new one, and gets it
+ * soon. One that is still `waiting` after a query depends on the standby, so the query is repeated less often.
+ */
 const ASK_EVERY_MS = { arrived: 10, waiting: 50 }
 const UNSETTLED_MAX = 256
 

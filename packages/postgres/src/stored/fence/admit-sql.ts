@@ -24,17 +24,22 @@ import { CHECK_ORIGIN, ORIGIN_SQL } from './origin-sql.ts'
 // - `opening` is a number that identifies the row, and is never reused.
 // - `token` is the owner's fencing token. A session may name the token that it expects in the setting `meridian.token`.
 // - `lease` is the number of the sequence that holds the end of the write lease, the time until which the shard may be written.
+//   There can be thousands of shards, so those whose leases end at about the same time share a sequence, and form a group.
 //
-// Each change of these rows raises the fence's version, and a transaction remembers the version that it has read (`seen`). Its
-// snapshot may hide later changes, but never hides the value of a sequence. So four sequences hold the last version that shut out new
-// writers (`narrowed`), shut out running ones (`revoked`), replaced an opening (`replaced`), or gave a shard another lease sequence
-// (`regrouped`). A value above `seen` warns that the row which the transaction has read may be outdated.
+// A transaction's snapshot may hide a later change of these rows, but never hides the value of a sequence. So each change
+// raises the fence's version, and four sequences hold the last version that shut out new writers (`narrowed`), shut out running
+// ones (`revoked`), replaced an opening (`replaced`), or moved a shard to another group (`regrouped`). Example: a transaction
+// reads an open shard at version 12 (`seen`), and version 13 freezes it. `narrowed` is now above `seen`, which warns that the
+// row may be outdated.
 //
 // In the SQL, `held` is the text of `meridian.gates`. A row without an opening has unclaimed keys: tenants of a database that was
 // adopted with its data, which no shard has taken yet. Its `layout` is a number that rises whenever a shard takes some of them. This
 // has nothing to do with the claims that reserve unique values, for which `admit_claim` exists.
 
-/** Limits the advisory locks of a transaction: it locks up to this many tenants, then as many whole shards, and then the whole fence. */
+/**
+ * PostgreSQL's lock table has a fixed size, so a transaction that writes many tenants cannot lock each. It locks up to this
+ * many tenants, then as many whole shards, and then the whole fence.
+ */
 const LOCKS_MAX = 20
 /** While `meridian.gates` is shorter than this, it has at most about `LOCKS_MAX` entries, so they need not be counted. */
 export const HELD_CHARACTERS_MAX = 200
@@ -86,7 +91,8 @@ export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
  *  2. The previous iteration has locked this very row: the loop ends. The loop repeats only if the sequences show that the row may
  *     have changed between reading and locking it.
  *  3. The row has unclaimed keys: it locks their layout, and makes no entry.
- *  4. The transaction has few entries (see `LOCKS_MAX`): it locks the tenant. If that lock is not free at once: RANGE_FROZEN.
+ *  4. The transaction has few entries (see `LOCKS_MAX`): it locks the tenant. If that lock is not free at once, an operation
+ *     such as a restore of the tenant is shutting out its writers: RANGE_FROZEN.
  *  5. The transaction has locked the whole fence: it adds an entry only if the shard has a lease that no such entry names yet.
  *  6. The transaction has locked the whole shard: it adds nothing.
  *  7. The transaction has fewer than twice `LOCKS_MAX` entries: it locks the shard.
@@ -117,11 +123,13 @@ export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
  * - `CHECK_ORIGIN` refuses a session with a replication origin, because its writes would reach no other region.
  * - In a migration, `IS_NOTING` is true if the written rows are to be recorded. The deferred trigger then fires for each row, and
  *   `NOTE_ROW` records it instead of checking it.
- * - A nonzero `xmax` means that a later transaction has changed the shard's row. Under REPEATABLE READ or SERIALIZABLE, a second
- *   read cannot see the new row, so the old one is stale. `locked` is the opening that the loop has locked, or the negated
- *   layout.
- * - `lease_end(EARLIEST)` is the earliest end of all leases. While that is in the future, it does not matter which lease a shard
- *   has.
+ * - A nonzero `xmax` means that a later transaction has changed the shard's row. Under REPEATABLE READ or SERIALIZABLE, a
+ *   second read cannot see the new row, so the old one is stale.
+ * - `locked` is the opening that the loop has locked. For unclaimed keys it is the layout, negated so that it equals no
+ *   opening.
+ * - If `regrouped` is above `seen`, the shard may have left its group, whose lease then says nothing about it. The SQL falls
+ *   back on `lease_end(EARLIEST)`, the earliest end of all groups, which is safe for any shard. If that has passed, it reads
+ *   the row again.
  * - `return set_config(...) is null` stores a setting and returns false in one step.
  */
 export const lookUpSql = (type: KeyType): string => `${ORIGIN_SQL}

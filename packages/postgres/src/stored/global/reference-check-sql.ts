@@ -26,7 +26,7 @@ export const hasCommitted = (ticket: string): string =>
 
 /**
  * SQL for the ranges of tenants whose latest rows this database has, because it owns them: they are not closed, and their write
- * lease runs. A row without an id has tenants that no range has taken yet, which need no lease.
+ * lease runs. A row of `meridian.shard` without an id stands for the tenants that no shard covers yet, which need no lease.
  */
 export const OWNED_RANGES = `meridian.shard where id is null or state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()`
 
@@ -54,13 +54,16 @@ const FAMILY = `(select fk.conrelid union select relid::oid from pg_partition_tr
  * From that lock and that row, `await_deleter` tells the agent how the transaction has ended. `guard_period` is a separate check for
  * temporal foreign keys (PERIOD), which the triggers of `tombstone-sql.ts` call.
  *
- * `may_be_refused` follows the foreign keys from the deleted rows through all ON DELETE CASCADE actions (`reached`). The delete
- * can fail if one of these keys:
+ * `may_be_refused` spares harmless deletes the round trip, and lets them commit while a region is down. It follows the foreign
+ * keys from the deleted rows through all ON DELETE CASCADE actions (`reached`). Another region could refuse if one of these
+ * keys:
  *
- * - has NO ACTION or RESTRICT (`a`, `r`), or belongs to a global table;
- * - fires a trigger or a rule of the application;
- * - resets a column that is NOT NULL, has a domain type, is in a partitioned table, or gets a default. The same holds if anything
- *   but a view or a plain non-unique index depends on the column, such as another constraint.
+ * - has NO ACTION or RESTRICT (`a`, `r`), so that any referring row is an error;
+ * - belongs to a global table, whose rows a cascade in another region may not write;
+ * - fires a trigger or a rule of the application, which may raise any error;
+ * - sets a column to NULL or its default, and the new value may be rejected: by NOT NULL, a domain, a partition bound, or the
+ *   foreign key itself in the case of a default. Anything else that depends on the column, such as a CHECK, counts too, except
+ *   for views and plain non-unique indexes, which reject no value.
  *
  * In `check_at_owners`, the owned ranges cover all tenants if each starts where the one before ends, and one has no end.
  * `guard_period` does nothing if this database owns or fully replicates every tenant (`coverage` is `owner` or `complete`),

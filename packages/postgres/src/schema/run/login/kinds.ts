@@ -53,8 +53,9 @@ const named = <T extends QualifiedName>(all: readonly T[] | undefined, table: Qu
   all?.find((each) => isSame(each, table))
 
 /**
- * Finds the kinds of the tables that the transaction has made. Tools often add a table's foreign keys later. So a global
- * table that gains a tenant becomes a tenant table, if it is empty or this login has made it.
+ * Finds the kinds of the tables that the transaction has made. Tools often add a table's foreign keys in a later transaction,
+ * when the table has already become global. So a global table that gains a tenant becomes a tenant table, if it is empty or
+ * this login has made it. An older table with rows changes its kind only by the user's choice, and never by a guess.
  *
  * @param made the tables that this login has made global
  * @param hasRows asks a database that holds the global rows, which `db` may lack
@@ -128,8 +129,9 @@ function ownKind(table: Candidate, chosenKinds: ChosenKinds, columns: readonly s
 }
 
 /**
- * Makes each undecided table that references a tenant table a tenant table too, transitively. A nullable foreign key counts
- * only when no other is left.
+ * Makes each undecided table that references a tenant table a tenant table too, transitively. NOT NULL foreign keys come first,
+ * because they give every row a parent, and so a tenant. A nullable one counts only when none of those is left, and only in a
+ * new table.
  *
  * @param column the name of the tenant column that is added to a child
  */
@@ -139,8 +141,9 @@ function addChildren(
   listed: readonly ShardedTable[],
   column: string,
 ): void {
-  // A link is a foreign key to a tenant table, and `tenant` is that table's tenant column. A key with SET NULL is no link. A
-  // key to one of the existing tenant tables (`listed`) counts only if the transaction has added one of its columns.
+  // A link is a foreign key from which a table can take its tenant, and `tenant` is the parent's tenant column. A key with SET
+  // NULL is no link, because its rows outlive their parent. A key to an existing tenant table (`listed`) is one only if the
+  // transaction has added one of its columns, so that an unrelated new column does not change the kind of a global table.
   const linksOf = (table: Candidate): { table: Candidate; key: ForeignKey; tenant: string }[] =>
     table.foreignKeys.flatMap((key) => {
       const parent = named(candidates, key.target)
