@@ -78,7 +78,10 @@ export class Destinations implements Disposable {
   readonly proxyId: number = randomInt(2 ** 31)
   /** Rises whenever the routes change, so that sessions can tell whether a route that they have cached is still valid. */
   version = 0
-  /** How many statements were sent to a new owner during a move, and wait there for its fence to open. */
+  /**
+   * How many statements were sent to a new owner during a move, and wait there for its fence to open. `send-ahead.ts` limits
+   * this number, and lets further ones wait in the proxy.
+   */
   ahead = 0
   /** The names of the settings by which a session chooses its tenant: `meridian.key`, and perhaps the application's own. */
   keyNames: KeyNames
@@ -242,8 +245,7 @@ export class Destinations implements Disposable {
    * Returns the read lease under which a transaction may begin at a destination, or undefined if it has to wait.
    *
    * The lease must be valid and open, and its token must normally be at least that of the map. A lower token means that the map
-   * is ahead of the fence, and that the shard is about to be frozen. There are two exceptions: the shard was forced open or
-   * admits waiting transactions, or the range was only split or merged. A move would have ended the lease.
+   * is ahead of the fence, so the shard may be about to be frozen.
    *
    * @param server the connection on which the transaction would begin, if that is known
    */
@@ -253,12 +255,15 @@ export class Destinations implements Disposable {
     if (watch === undefined || lease === undefined) return undefined
     this.unused.used(lease.start)
     if (!(lease.isOpen || watch.admits(key)) || !isValid(lease)) return undefined
-    // While waiting transactions are admitted, a connection stays held if its last transaction has itself delayed the freeze.
+    // While waiting transactions are admitted, a connection stays held if its last transaction has itself delayed the freeze,
+    // because its next one probably would too.
     if (server !== undefined && watch.admission.excludes(server)) return undefined
     if (compareTokens(lease.token, token) >= 0) return lease
+    // The database overrides the freeze: an operator has forced the shard open, or it admits the waiting transactions.
     if (lease.token.generation === token.generation && (watch.isForced(key) || watch.admits(key))) return lease
-    // A token's generation rises with each change of owner or bounds. A lease of an older generation is accepted if no failover
-    // has happened since: `losslessSince` is the generation from which on the key has seen none.
+    // A split or a merge raises the token's generation too, and should hold up no session. So a lease of an older generation is
+    // accepted if nothing else can have happened. A planned move cannot, because it would have ended the lease. A failover does
+    // not wait for the proxies, so `losslessSince`, the generation from which on the key has seen none, must rule it out.
     const since = this.#routes.losslessSince?.(this.keyspace.name, key) ?? token.generation
     return since <= lease.token.generation && lease.token.generation < token.generation ? lease : undefined
   }

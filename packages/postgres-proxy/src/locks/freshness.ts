@@ -77,8 +77,9 @@ export class Freshness {
     // commits. A source without an entry has no permanent subscription in this database, so there is no LSN to wait for.
     const lacksGlobalRows =
       source !== undefined && (view === undefined || (view.receipts[source] ?? Infinity) < grant.lsn)
-    // The copy of other owners' tenants is complete and recent enough to be read (`hasCopyLease`). But the time up to which it is
-    // known to have all commits (`leasedAtMs`) is before the grant.
+    // The copy of other owners' tenants is known to have all commits only up to a time (`leasedAtMs`) before the grant. Waiting
+    // is worthwhile only if the copy is complete and keeps up (`hasCopyLease`), because it then gets there in a moment. Any
+    // other copy might never catch up, and routing keeps the session from reading it.
     const lacksTenantRows = view !== undefined && view.leasedAtMs < grant.atMs && hasCopyLease(view)
     if (!lacksGlobalRows && !lacksTenantRows) return RUN
     const { sql = '', shape } = statement

@@ -32,7 +32,8 @@ export function isOverdue(session: RoutedSession, view: CopyView, sinceMs: numbe
   const [waitedMs, { holdMs }] = [systemClock.nowMs() - sinceMs, upstream.options]
   if (waitedMs <= holdMs * BRIEF_SHARE) return false
   const others = destinations.owners.filter(({ address }) => address !== server.address)
-  // The state `absent` means that this database keeps no copy of some tenants. The proxy then does not count on a takeover.
+  // If this database keeps a copy of every tenant, it is itself a standby that could take over. If it lacks some (`absent`), it
+  // is no proof that they have a standby, so the statement does not wait for a takeover.
   return waitedMs > holdMs || others.some(({ address }) => isDown(session, address, view.state !== 'absent'))
 }
 

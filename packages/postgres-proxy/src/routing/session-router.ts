@@ -70,7 +70,8 @@ export class SessionRouter implements RouterView {
   /**
    * Whether the waiting batch (the client's messages up to a Sync) may be sent to its tenant's new owner during a move, without
    * being routed there first. That is so if it uses only the session's own tenant, or if the proxy's checks of reads are
-   * switched off (`isOn`).
+   * switched off (`isOn`). The analysis is skipped if the present database serves the tenant (`isSettled`), because the batch
+   * then stays here.
    */
   get mayGoAhead(): boolean {
     const { tenancy, destinations, server, watch, upstream, client } = this.session
@@ -115,7 +116,8 @@ export class SessionRouter implements RouterView {
     // with a tenant may write outside the reading database, and its commit must then wait for replication (`noteNamed`).
     if (tenancy.current === undefined) destinations.unused.usedAll()
     else if (!isPlaced || server.address !== destinations.reading.address) this.write.noteNamed(session, statement)
-    // A session that has yet to reach its database moves first, and asks again there.
+    // This database's state says nothing about a statement that will run in another. So `RUN` here only lets the session go on
+    // to move to its tenant's database, where it calls `admit` again before it sends the statement.
     if (!isPlaced) return RUN
     const { admission, analyzed, checksRows } = (this.#admitted = admit(this, statement, this.#waiting))
     // `checksRows` means that the route depends on the statement's rows, which it does not in a database that owns all tenants.
@@ -150,11 +152,12 @@ export class SessionRouter implements RouterView {
     // Any analysis counts for the statistics. The records for routing use it only if the statement's rows were checked.
     const counted = admitted?.analyzed?.analysis
     const analysis = admitted?.checksRows === true ? counted : undefined
-    // `named` has the tenants and the look-ups that were found in the statement.
+    // `noteEnded` ends the routing of this statement, and records whether the transaction still only reads, or writes only rows
+    // that are owned here. `named` has the tenants and the look-ups that were found in the statement.
     this.#transaction.noteEnded(session, analysis, pending?.named)
     if (!isRepetition) this.#transaction.noteProgress()
-    // The statement names a table or function that the proxy's schema lacks. It may be new, so no relation counts as missing
-    // any more.
+    // `values` caches the database's answers, also that some relation does not exist. Any session may create it, so these
+    // answers are dropped after each statement with a name that the proxy's schema lacks, and the next one asks again.
     if (analysis?.hasUnknownName === true) this.values.forgetMissing()
     if (!isRefused) {
       notePortals(this.#transaction, statement, analysis && admitted)
@@ -247,7 +250,8 @@ export class SessionRouter implements RouterView {
     // exempt if it uses no tenant table (`none`), or only the session's own tenant (`named-tenant`), whose rows are no copies.
     if (analysis.reach !== 'none' && areChecksOn && route?.reason !== 'named-tenant')
       transaction.permit?.reads(copy.era)
-    // If the transaction is later rolled back and repeated in another database, this read can be skipped.
+    // A later write may take the transaction to a database that lacks the rows of this read, and so could not repeat it. The
+    // route says whether the replay there may skip the read.
     if (route?.mayLeaveOut === true) recorder.mayLeaveOut()
     // Probes are queries of the proxy that have found the statement's tenants. Those may change before the statement takes its
     // snapshot, so its result is held back until the probes have been repeated.

@@ -139,8 +139,9 @@ export class LostClaims {
 
   /**
    * Fetches the claims for one doubt, and deletes it. It throws if that is not possible yet, and `run` then tries again.
-   * A doubt concerns either the claims of one `tenant`, or all that were committed after `sinceMs`. After a takeover, `takenAt` has
-   * the former home's node, and the position up to which this database had replicated it.
+   * A doubt concerns either the claims of one `tenant`, or all that were committed after `sinceMs`. In the first case `sinceMs`
+   * is null: only that tenant's rows are read, and no silent database is waited for. After a takeover, `takenAt` has the former
+   * home's node, and the position up to which this database had replicated it.
    */
   async #end(doubt: ClaimDoubt, signal: AbortSignal): Promise<void> {
     const { self, session, peers, clock, log } = this.#parts

@@ -43,7 +43,10 @@ export const isAtRest = (copy: Copy): copy is StillCopy | Ownership => copy.stat
 /** Whether the copy's rows stay until an operator drops the quarantine, because they may be the last copy of some writes. */
 export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.state === 'void' && copy.isKept === true)
 
-/** Whether the copy receives or sends changes, or may do so again without being copied anew. */
+/**
+ * Whether the copy receives or sends changes, or may do so again without a new initial copy. A sealed copy may only if it has
+ * stopped at a barrier, because nothing else proves that it has missed none of its owner's writes.
+ */
 export const isLive = (copy: Copy): boolean =>
   hasStream(copy) || isOwnership(copy) || (copy.state === 'sealed' && copy.position.barrier !== undefined)
 
@@ -98,8 +101,10 @@ export const usableSlot = (state: Overview, name: string | undefined): Slot | un
   state.slots.find((slot) => slot.name === name && !slot.lost)
 
 /**
- * The LSN from which on a copy at this position may lack commits. `restarts` are the apply worker's restarts since the last mark.
- * Each may have skipped commits, so the LSN before the first one counts.
+ * The LSN from which on a copy at this position may lack commits. That is normally the last one applied. But while an apply
+ * worker is disconnected, another reader, such as a clone of this database, can consume commits from its slot. Only the next
+ * mark would reveal that gap. So if the worker has restarted since the last mark (`restarts`), the LSN before its first restart
+ * counts.
  */
 export const firstMissingLsn = ({ lsn = 0, restarts }: Pick<Position, 'lsn' | 'restarts'>): number =>
   restarts?.[0]?.fromLsn ?? lsn
@@ -150,7 +155,8 @@ export function hasInItsPast(
 
 /**
  * Whether the owner was restored from a backup and refuses writes for that reason (`behind`), and this copy has writes that it
- * has lost. `owner` is a string or undefined if it could not be polled.
+ * has lost. The copy then differs from its owner through no fault of its own, so it must not be reported as broken. `owner` is
+ * a string or undefined if it could not be polled.
  */
 export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
   typeof owner === 'object' && owner.standing === 'behind' && hasInItsPast(owner, positionOf(local, copy)) === false

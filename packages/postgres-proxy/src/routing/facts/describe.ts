@@ -112,21 +112,25 @@ function transactionFacts(router: RouterView, { statement, view }: Subject, nowM
 }
 
 /**
- * Whether a transaction that has only read is certain to be replayed at the home if this statement writes global rows. That is
- * uncertain if a statement behind this one could write a tenant, or if the home may lack the rows that the transaction has read.
- * The transaction may then have to write its global rows in its present database.
+ * Whether a transaction that has only read is certain to be replayed at the home if the fence refuses this statement's global
+ * write. `route` then sends it there at once, which keeps the fence's error out of the server's log. If in doubt, the answer is
+ * false: the statement runs here, and the transaction may yet write its global rows here, by two-phase commit.
  */
 function wouldReplayAtHome(session: RoutedSession): boolean {
   const { destinations, upstream, tenancy, recorder, exchange, watch, client } = session
   if (session.isReplaying || session.hasFailed || tenancy.isVisiting || watch.mayHaveObstacle) return false
   if (!upstream.isOwnedElsewhere(destinations.homeKey)) return false
-  // The rest of the batch must be one Query, or else Bind, an optional Describe, Execute, an optional Flush (`H`), and Sync.
+  // A further statement in the batch could write a tenant, which the home would refuse. So the rest of the batch must be one
+  // Query, or else Bind, an optional Describe, Execute, an optional Flush (`H`), and Sync.
   const batch = restOfBatch(client.reader)
   if (!/^(?:Q|BD?EH?S)$/.test(typesOf(batch))) return false
   // This statement is the whole transaction.
   if (exchange.status === IDLE && !exchange.isRunningBatch) return true
-  // Otherwise no message may wait behind the batch, the transaction must be recorded in full (`isKept`) and not have been
-  // rerouted yet, and every owner must keep a copy of all tenants.
+  // A longer transaction might still stay here, unless all of this holds:
+  // - No message waits behind the batch, because that too could write a tenant.
+  // - Its messages are recorded in full (`isKept`), because the replay sends them again.
+  // - No earlier replay has placed it here (`reroutes`), which it would have done for a write that belongs here.
+  // - Every owner has a copy of all tenants, so that the home can repeat the transaction's reads.
   const isLast = batch.reduce((bytes, { length }) => bytes + length, 0) === client.reader.unread
   return isLast && recorder.isKept && recorder.reroutes === 0 && !destinations.hasPartialOwner
 }
@@ -148,9 +152,10 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
     // comparison with the database since the statement arrived (`sinceMs`) counts then.
     isCatalogFresh: checksRows && isCatalogFresh(session, analyzed.analysis.hasUnknownName ? sinceMs : undefined),
     hasPolled: view !== undefined && view.polledAtMs >= sinceMs,
-    // The copy has every commit from before the statement arrived.
+    // The copy has every commit from before the statement arrived. `currentAtMs` is the time up to which it has all commits.
     hasLatest: view !== undefined && view.currentAtMs >= (transaction.arrivedAtMs ?? Infinity),
-    // The copy may lack commits from before the session got its last advisory lock.
+    // The copy may lack commits from before the session got its last advisory lock. `leasedAtMs` is like `currentAtMs`, but
+    // counts only the polls in which the database has allowed reads of its copy. `isCurrent` normally goes by that time too.
     isOlderThanLock: view !== undefined && view.leasedAtMs < session.locks.floorMs,
     isHome: () => {
       const home = destinations.find(destinations.homeKey)
@@ -170,18 +175,21 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
 }
 
 /**
- * Whether the copy is recent enough for this session. Besides respecting `meridian.max_age`, the copy must have all commits from
- * before `floorMs`, which depends on the database:
+ * Whether the copy is recent enough for a statement that arrived at `sinceMs`. The copy may lag by `meridian.max_age`, but a
+ * client must still see its own writes, and those of the previous holder of its advisory lock. So there is also a floor: the
+ * copy must have all commits from before that time. Example: a statement arrives at 10.0 s, and allows an age of 2 s. A copy as
+ * of 9.0 s will do, unless the floor is 9.5 s.
  *
- * - A commit elsewhere is normally acknowledged only once the reading database has it, but that wait can give up. So in the
- *   reading database, the floor is the session's last commit that was acknowledged without having been seen there. It is at least
- *   the time at which this became the reading database.
- * - Elsewhere, a session that has a tenant and allows old rows needs only its own commits in other databases.
- * - Otherwise the copy must be newer than the transaction. A transaction that has left a database without all tenants
- *   (`isForwarded`) may read even its own region's tenants from this copy. Under READ COMMITTED, the copy must then be newer than
- *   each statement.
+ * For the client's own writes, the floor depends on the database:
  *
- * In all cases the copy must also be newer than the session's last advisory lock.
+ * - The reading database needs almost none, because a commit elsewhere is acknowledged only once this copy has it. The floor is
+ *   the session's last commit for which that wait gave up, or the time at which this became the reading database, if later.
+ * - This proxy's tenant writes wait for no other copy. So elsewhere the floor is the transaction's start, with two exceptions:
+ *   - A session that is at its own tenant's owner, and has allowed old rows, needs only its own last commit in another
+ *     database.
+ *   - A transaction that has left a database without all tenants (`isForwarded`) may read even its own region's tenants from
+ *     this copy. Under READ COMMITTED, each statement must see their latest commits, so the floor is its arrival from the
+ *     client.
  */
 function isCopyCurrent(router: RouterView, view: CopyView, nowMs: number, sinceMs: number): boolean {
   const { destinations, server, tenancy, locks } = router.session

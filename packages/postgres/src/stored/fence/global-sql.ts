@@ -25,12 +25,21 @@ const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 6
 
 /** The settings and SQLSTATEs by which the fence and a proxy communicate about global rows. */
 export const GLOBAL_WRITES = {
-  /** A setting of the login. Such a session gets a notice with {@link GLOBAL_WRITES.written} at its first global write. */
+  /**
+   * A proxy sets this at each login, because it must delay the response to a commit of global rows until the other regions have
+   * them. The session then gets a notice with {@link GLOBAL_WRITES.written} at a transaction's first global write.
+   */
   watched: 'meridian.watched',
   written: 'MD002',
-  /** A setting in a transaction that a proxy has routed to the home: the key of its tenant, in hex after an x. */
+  /**
+   * A proxy sets this in a transaction that it has routed to the home, so that the commit can refuse what only the tenant's
+   * owner may do, such as locking its rows. The value is the tenant's key, in hex after an x.
+   */
   visitor: 'meridian.visitor',
-  /** A setting that is on in any other transaction that a proxy has routed away from the database of its session. */
+  /**
+   * A proxy switches this on in any other transaction that it has routed away from its session's database. The commit then
+   * calls `check_relocated`.
+   */
   relocated: 'meridian.relocated',
   /** The SQLSTATE that refuses a transaction that writes global rows and a tenant that the home does not own. */
   mixed: '0A000',
@@ -48,8 +57,10 @@ const SPLIT = 'Write them in two transactions, or move the tenant to the home.'
  * `refuse_tenant` chooses the error whenever the fence refuses a tenant. NOT_LEADER means that this database does not own the tenant,
  * and `has_written` that the transaction already has a gate. The first case that fits decides:
  *
- * 1. The global rows are unavailable for a moment, and the transaction has to stay here: the proxy is asked to wait and replay it.
- * 2. The transaction has written only global rows, and now needs another region's tenant: the proxy may replay it at that owner.
+ * 1. The global rows are unavailable for a moment, as while the home moves. The transaction cannot follow them, because it has
+ *    written here or was replayed here for its tenant: the proxy is asked to wait, and to replay it here.
+ * 2. The transaction has written only global rows, and now needs another region's tenant. Example: it inserts a user at the
+ *    home, and then a membership in a tenant of eu-west. The proxy may replay it in eu-west, as a mixed write.
  * 3. It mixes global rows and a tenant in a way that no replay can help: SQLSTATE 0A000, with the remedy.
  * 4. It has already written another tenant: SQLSTATE 40001, without the field `column`, because it cannot just run elsewhere.
  * 5. It has written nothing yet: SQLSTATE 40001, with the tenant in `column`, so that the proxy can run it at the tenant's owner.
@@ -66,9 +77,12 @@ const SPLIT = 'Write them in two transactions, or move the tenant to the home.'
  * - `IS_NOTING`: a migration records its rows, for which the trigger must fire at each row.
  * - The row of `meridian.copy` with the empty key describes the global rows here. Its state is `leading` at their owner.
  *
- * `check_relocated` finds what a transaction has used in `pg_locks`. An advisory lock with one key (`objsubid = 1`) is never
- * Meridian's. A local table with a foreign key is allowed if the transaction has deleted a global row, and so has written a
- * tombstone (the deleted key, from which each region runs its ON DELETE actions): such an action may have taken the lock.
+ * `check_relocated` looks for local tables and advisory locks in `pg_locks`, because the proxy cannot see what functions, views
+ * and triggers use. Two kinds of lock are not the application's doing, and pass:
+ *
+ * - Meridian's own advisory locks, which always have two keys (`objsubid = 1` means one key).
+ * - A lock on a local table with a foreign key, if the transaction has deleted a global row: an ON DELETE action may have taken
+ *   it. Such a delete shows as a write of `meridian.tombstone`, the table of deleted keys.
  */
 export const globalSql = (type: KeyType): string => `${MIXED_ADMISSION_SQL}
 -- Transactions that wrote global rows and a tenant. The table has no key, so writers never block each other. The agent sums

@@ -21,8 +21,9 @@ import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 export const ROWS_KEPT = 'MD011'
 
 /**
- * Whether PostgreSQL checks the foreign key `fk` before an action can have removed the referring row. It runs the triggers of
- * foreign keys in the order of their creation, and the actions of further tables after all of them.
+ * Whether PostgreSQL checks the foreign key `fk` before an action can have removed the referring row. The triggers of the
+ * foreign keys to the deleted row fire in the order of their creation. Actions that these cause in turn, on further tables, run
+ * only after all of them.
  *
  * So the check comes first unless the key is a deferrable NO ACTION (`a`), or an older key between the same tables has an action.
  */

@@ -47,10 +47,14 @@ export interface CopyStatus {
   /** In the states `owner` and `complete`: the database has every commit that is older than this. */
   readonly ageMs: number | null
   /**
-   * A copy lease is granted: the proxy may read until the age reaches `COPY_LEASE.ageMs`, and writers elsewhere allow for that.
+   * A copy lease is granted: the proxy may read until the age reaches `COPY_LEASE.ageMs`. Until then, a write in another
+   * database is not acknowledged before this one has applied it.
    */
   readonly isLeased: boolean
-  /** Whether no copy lease runs, and no later one will lack a commit from before this poll. */
+  /**
+   * A commit that waits for this database may be acknowledged now, because no reader can miss it: no copy lease runs, and none
+   * will be granted until the copy has all commits from before this poll.
+   */
   readonly isUnread: boolean
   /** Rises before rows are purged. */
   readonly purges: number
@@ -108,8 +112,9 @@ const covers = (condition: string): string => `(
  * 2. It gets the state from `coverage`, which tests whether the owned ranges and the copies together cover all tenants.
  * 3. It computes `current_ms`, the time up to which the database has all commits: now for an owner of all tenants, and otherwise the
  *    oldest echo.
- * 4. It grants a lease if that time is recent. If the copy is too old, no lease runs, and a commit waits for this poll, it answers
- *    `isUnread` instead. It then sets `copy_outdated_at`, so that no lease is granted until the copy has caught up with this moment.
+ * 4. It grants a lease if that time is recent. If the copy is too old and no lease runs, nobody reads it, so a commit that
+ *    waits for it need not. The answer is then `isUnread`. To keep later readers from missing that commit, it sets
+ *    `copy_outdated_at`, and grants no lease until the copy has caught up with this moment.
  *
  * `find_tenant` is not about leases: it runs the queries with which a proxy looks up the tenant of a row.
  *
@@ -118,9 +123,10 @@ const covers = (condition: string): string => `(
  * - A `steady` stream is the permanent one from a source. `meridian.mark` has each stream's last mark, in the row with an empty
  *   `shard` whose `term` is the id in the stream's name. `meridian.proof` has the last receipt under the same id.
  * - `is_sound` tells whether a stream has all tables, and has skipped nothing. Only then does its echo count.
- * - The first test in `echoes`, with `CALM`, is a cheap proof that no write lease has ended. `declare_unread` adds a key that
- *   tells the other databases that no session has used this one for a while, so that writes of rows without a tenant need not
- *   wait for it.
+ * - `echoes` vouches that this database has sent all commits of its ranges, which is true only while it holds their write
+ *   leases. The test with `CALM` is a cheap proof that none has ended, and spares it reading each one.
+ * - `declare_unread` has nothing to do with `isUnread`. It tells the home (the owner of the rows without a tenant) that this
+ *   database has had no session for a while, so that writes of those rows need not wait for it.
  * - In `coverage`, a range `counts` if it is an open shard, has tenants that no shard has taken yet (no `id`), or is a complete
  *   copy that gets its owner's changes (`following`) and is not suspected to differ (`unproven`). A copy with a `refusal` has
  *   stopped at a row that it cannot apply, and is left out. A sealed copy is one that no longer gets changes.

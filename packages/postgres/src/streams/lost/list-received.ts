@@ -46,8 +46,9 @@ export interface AppliedMark extends Pick<Mark, 'n' | 'wallMs' | 'handover'> {
  * list begins there.
  *
  * @param start the result for the marks before this one
- * @returns undefined if the slot does not reach back so far. Also if a lost mark has made a handover to this database, in which
- *   the stream takes ranges over from the temporary one that copied them: that initial copy may have brought lost rows.
+ * @returns undefined if no exact list is possible. Either the slot does not reach back so far, or a lost mark has announced a
+ *   handover to this database. A handover ends the initial copy of some ranges. That copy may have brought lost rows outside
+ *   this stream, where the list would miss them.
  */
 export function startOfList(
   start: AppliedMark | undefined,
@@ -60,7 +61,10 @@ export function startOfList(
   return start && handover && handover.n > start.n && isReadBy(handover.stream, self) ? undefined : start
 }
 
-/** The sealed form of a copy that has reached `at`. It records that the quarantine has all its writes after `endedLsn`. */
+/**
+ * The sealed form of a copy that has reached `at`. `listedAfter` records that the quarantine has all its writes after
+ * `endedLsn`. So the copy can be given up later although the promoted server lacks those writes.
+ */
 export const sealedAsListed = (
   copy: StreamCopy,
   at: Position,
