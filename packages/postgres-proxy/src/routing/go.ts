@@ -5,6 +5,9 @@
 //
 // The home is the database that owns the global tables, and a complete copy is another owner's replica of all tenants. A copy
 // is `late` while it may lack recent commits, and `absent` if its database lacks some tenants altogether.
+//
+// A transaction that leaves a database without all tenants may then read even its own region's tenants from a replica, and must
+// not miss their latest commits. `noteForwarded` records such a departure, so that its later reads wait for those commits.
 
 import { refusal } from '@meridian/postgres/routing'
 import type { Facts, Go } from '@meridian/postgres/routing'
@@ -56,8 +59,7 @@ export function go(
       if (delay !== undefined) return delay
       if (facts.database.state !== 'absent') return routeTo(destinations.routedKey(key))
       // This database lacks some tenants. If the target is also the complete copy, a snapshot that is taken there may have to
-      // serve a later read of all tenants, so the copy must catch up first. `noteForwarded` records every departure from a
-      // database that lacks tenants, whatever the target.
+      // serve a later read of all tenants, so the copy must catch up first.
       const keepsSnapshot = facts.session.keepsSnapshot && facts.transaction.isOpen
       const copy = keepsSnapshot ? completeCopyFor(session, pending.sinceMs) : undefined
       if (isCatchingUp(session, copy, key)) return awaitCommits(session, copy.address, pending.sinceMs)
@@ -91,12 +93,13 @@ function goHome(
   analysis: StatementAnalysis,
 ): Admission {
   const { homeKey: key } = session.destinations
-  // The wait is for an UPDATE or DELETE of global rows (`searchesGlobal`), and for a plain INSERT of one.
+  // Only two kinds of statements are sent home for a global write, and so wait: an UPDATE or DELETE (`searchesGlobal`), and a
+  // plain INSERT. The others go there to lock global rows, or for what only the home can do, such as changing a role.
   if (analysis.searchesGlobal !== true && analysis.insertsGlobalRow !== true) return routeTo(key)
   session.meter?.writesGlobalRows()
   const isReplayed = !session.exchange.isIdle
   transaction.noteSentHome(isReplayed)
-  // A replay has its own wait for the home.
+  // A transaction that has begun is rolled back first. `session/replay/relocation.ts` then waits, if the reason is `global`.
   const delay = isReplayed ? undefined : pending.awaitHome()
   return delay ?? { kind: 'route', key, otherwise: CANNOT_REROUTE, reason: 'global' }
 }

@@ -260,7 +260,10 @@ export class SessionContext implements RoutedSession {
     return name
   }
 
-  /** The address of the database in which the session has used advisory locks or notifications. */
+  /**
+   * The address of the home in which the session has used advisory locks or notifications. If the home moves away, a lock there
+   * excludes nobody any more, so `former-home.ts` ends a session that still holds one, or listens.
+   */
   get homeUsedAt(): string | undefined {
     return this.#homeUsedAt
   }

@@ -61,10 +61,12 @@ interface Position {
 }
 
 /**
- * Probes are queries with a statement's own conditions, which find its tenants. This returns where they are likely to find them:
- * `local` if global rows lead to the tenants, and `remote` if the other owners must be asked. It is undefined if they do not
- * serve the statement outside a transaction block. They do if it only reads, or uses tenant rows only to write them
- * (`hasOnlyTarget`).
+ * Probes are queries with a statement's own conditions, by which the proxy finds its tenants. This returns where they are
+ * likely to find them: `local` if global rows lead to the tenants, and `remote` if the other owners must be asked.
+ *
+ * Rows can change after the probes, so the proxy confirms their result afterwards. But a write outside a transaction block has
+ * committed by then. So this returns undefined for a write, unless it writes only tenant rows, and reads none except to write
+ * them (`hasOnlyTarget`). A row that such a write misses changes nothing about the others.
  */
 export const selectionOf = ({ probePlan, writes }: StatementAnalysis): ProbePlan['selection'] =>
   writes.size === 0 || (writes.size === 1 && probePlan?.hasOnlyTarget === true) ? probePlan?.selection : undefined
@@ -91,7 +93,8 @@ export function tryOut(analysis: StatementAnalysis, circumstances: Circumstances
     // Nothing lags in a trial, so a wait would never end.
     if (next.kind === 'wait') return { isRefused: true }
     if (next.kind === 'ask') {
-      // `targetPins` is set if the statement writes known tenants, but may read any.
+      // A question needs other databases, unless local probes answer it and the tenant is here too. Probes do not count for a
+      // statement with `targetPins`, which names the tenants that it writes, but may read any.
       const findsLocally = selectionOf(analysis) === 'local' && analysis.targetPins === undefined
       needsOthers ||= !findsLocally || position.database !== placement.tenantAt
       position = { ...position, asked: [...position.asked, next.reason] }

@@ -21,8 +21,8 @@ import type { Prepared } from './two-phase.ts'
 // origin, and also global rows (such as users), which only another database, the home, may commit. Example: one transaction in
 // eu-west creates a user and a membership in tenant 42.
 //
-// At COMMIT, the changed global rows are stored at the origin as a request, and the transaction waits. The origin's agent (the
-// process that manages that database) then runs these steps:
+// At COMMIT, the transaction sends its changed global rows to the proxy, and waits. The proxy stores them at the origin as a
+// request, on another connection. The origin's agent (the process that manages that database) then runs these steps:
 // 1. It applies the request at the home, runs PREPARE TRANSACTION, and stores the result as the vote.
 // 2. It waits for the decision: whether the application's transaction has committed.
 // 3. It commits or rolls back at the home, and stores the outcome, for which the proxy waits.
@@ -117,8 +117,8 @@ export class Coordinator {
       return db
     })
     const store = new RequestStore(connections, clock)
-    // Requests are signed and encrypted on their way through the proxy. `rotateKey` replaces that key every hour, so that one
-    // from a dump or a clone of the database soon becomes useless.
+    // A request passes through the application's session, so the database signs and encrypts it: the application must neither
+    // forge nor read it. `rotateKey` replaces the key every hour, so that one from a dump or a clone soon becomes useless.
     await Promise.all([rotateKey(this.#parts, signal), this.#dispatch(store, signal), this.#cleanUp(signal)])
   }
 
@@ -173,8 +173,8 @@ export class Coordinator {
     if (request.hasVote) await store.wake()
     await coordinate({
       vote: request.hasVote ? (request.prepared ?? request.refusal ?? undefined) : undefined,
-      // A refusal without a vote is an error that the proxy wants the commit to fail with. `gid` below names the prepared
-      // transaction.
+      // The proxy stores a request with a `refusal` if a statement may follow the COMMIT at once, as in a pipeline, and would
+      // miss the global rows. That refusal becomes the vote, and the home is not asked.
       prepare: async () => request.refusal ?? (await this.#prepare(store, request, signal)),
       storeVote: (vote) => store.storeVote(id, vote),
       decision: ({ gid }) => store.awaitDecision(id, gid, signal),
@@ -182,9 +182,9 @@ export class Coordinator {
         // A former home that has been removed will never answer.
         if (!peers.has(home)) return 'aborted'
         const link = this.#linkTo(home, signal)
-        // The request frees a claim that this database has not replicated yet. Unless the home is known to have applied that
-        // change (`hasMerged`), which one of release 0.7.0 cannot, the agent must free it later by comparing all claims with
-        // their rows (a repair).
+        // A home of release 0.7.0 cannot free a claim that this database has not replicated yet (`hasUnseenClaims`), so such a
+        // change is left out for it, and the value would stay reserved. Unless the home is known to be newer (`hasMerged`), the
+        // agent therefore frees the claim later, by comparing all claims with their rows (a repair).
         if (request.hasUnseenClaims && !link.hasMerged(id)) await store.askForRepair()
         return await link.finish(request, gid, decision)
       },
@@ -206,7 +206,8 @@ export class Coordinator {
       const [{ home, hasSynchronous }, sentMs] = [found, clock.nowMs()]
       try {
         const link = this.#linkTo(home, signal)
-        // The answer is the `gid` or a refusal. The callback converts the request for a home of release 0.7.0.
+        // The answer is a refusal, or the name of the prepared transaction (`gid`). The callback converts the request for a
+        // home of release 0.7.0.
         const answer = await link.prepare(request, mayBePrepared, (document) => store.forOldHome(document))
         // Waiting transactions learn the round trip time to the home, and do not poll for their vote before it has passed.
         store.tripMs = link.tripMs
@@ -248,10 +249,11 @@ export class Coordinator {
     for (;;) {
       const found = await store.readHome()
       if (found === undefined || (found.home === null && found.isHere)) return undefined
-      // `found.home` is the node from which this database replicates the global rows. It is null while these are copied anew, and
-      // the peers' states then show the home. A former home (`wasHere`) uses those states only for a request that has nothing but
-      // claims. Other global rows were written and undone in this database, and it would find these writes in its WAL, and
-      // wrongly list them as lost in the failover.
+      // `found.home` is the node from which this database replicates the global rows. It is null while these are copied anew,
+      // and the peers' states then show the home.
+      // A former home (`wasHere`) must not take that shortcut. After a failover it lists the global writes in its WAL as lost,
+      // and a mixed transaction puts such writes there, although it undoes them before its commit. A request with nothing but
+      // claims cannot cause such a false entry.
       const states = found.wasHere && !hasOnlyClaims ? [] : [...peers.values()].map(({ state }) => state)
       const home = found.home ?? findHome(states)
       if (home !== undefined) return { home, hasSynchronous: found.hasSynchronous }

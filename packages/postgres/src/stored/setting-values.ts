@@ -24,14 +24,15 @@ export const RUNS_IN_EVERY_DATABASE = `current_setting('meridian.rows', true) = 
 export const ALLOWS_DDL = `lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1')`
 
 /**
- * The proxy sets {@link MIXED.replayed} in a replay. After this prefix, it has the first attempt's generated values as JSON in
- * hex.
+ * In two kinds of replays, the proxy sets {@link MIXED.replayed} to ask for tentative global writes. In the first kind, the
+ * value is this prefix, followed by the first attempt's generated values as JSON in hex.
  */
 export const GENERATED_VALUES_PREFIX = `'x'`
-/** The proxy replays a transaction here that has written only global rows, and then needed a tenant of this database. */
+/** The first kind: the transaction had written only global rows at the home, and then needed a tenant of this database. */
 export const IS_REPLAYED_GLOBAL_WRITE = `current_setting('${MIXED.replayed}', true) ^@ ${GENERATED_VALUES_PREFIX}`
 /**
- * The proxy replays a transaction here because the home could not repeat it. Its global writes are then tentative if possible.
+ * The second kind: the transaction would normally be replayed at the home for its global write, but it has read rows of which
+ * the home has no replica. So it stays in this database, and its global writes are tentative if possible.
  */
 export const IS_REPLAYED_TO_STAY = `current_setting('${MIXED.replayed}', true) = '${MIXED.mayStay}'`
 /** The setting `meridian.generated` collects the generated values. It has this value once they no longer fit its size limit. */

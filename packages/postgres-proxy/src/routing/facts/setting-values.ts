@@ -52,9 +52,9 @@ export class SettingValues {
 
   /** Notes a statement that goes to the database. @param analysis undefined if the statement was not analyzed */
   sent({ shape }: Statement, analysis: StatementAnalysis | undefined): void {
-    // DDL may create or drop a temporary table, and so change which relation a name in the cached queries means. Such a statement
-    // is tied to its database (`regional`), and is either no plain query or data change (`isAtomic`), or writes an unreplicated
-    // (`local`) table.
+    // DDL may create or drop a temporary table, and so change which relation a name in the cached queries means. Such DDL is
+    // always tied to its database (`regional`). Among those statements, a single query or data change (`isAtomic`) counts only
+    // if it writes an unreplicated (`local`) table.
     const mayDefine = analysis?.regional !== undefined && (!shape.isAtomic || analysis.writes.has('local'))
     const mayChange =
       analysis === undefined || mayDefine || analysis.changesSettings === true || analysis.isUnparsed === true

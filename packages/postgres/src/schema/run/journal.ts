@@ -26,7 +26,10 @@ export interface TransactionJournal {
   readonly decisions: readonly Decision[]
   /** This database's index among all. Each database generates only the ids with its own remainder, which this index chooses. */
   readonly offset: number
-  /** Each sequence's furthest next value in any database, by quoted name. Journals of 0.6.0 lack this field. */
+  /**
+   * Each sequence's furthest next value in any database, by quoted name. A sequence whose increment the migration changes
+   * continues beyond this value, so that it repeats no id of another database. Journals of 0.6.0 lack this field.
+   */
   readonly sequenceFloors?: Readonly<Record<string, string>>
   /** Statements that overwrite rows that differed between the databases, as after `now()`, with one database's values. */
   readonly patches: readonly string[]
@@ -68,8 +71,10 @@ export const settingsSql = (settings: TransactionJournal['settings']): string =>
  * The last SQL before COMMIT. It does four things:
  *
  * 1. If the transaction has written, it notes that the database has a change that no schema version records yet.
- * 2. It raises `freezes`, the database's count of schema changes made while writes were paused.
- * 3. It sends a mark (a replicated heartbeat row), at which each subscriber stops until it has committed the migration too.
+ * 2. It raises `freezes`, the database's count of schema changes made while writes were paused. Comparing these counts shows
+ *    which database has not committed the migration yet.
+ * 3. It sends a mark (a replicated heartbeat row) with the new count. Each subscriber stops there until its own count is as
+ *    high, so it never applies rows of the new schema to the old one.
  * 4. It sets the migration's record in `meridian.migration` to committed, and ends the pause.
  *
  * The row with `term = ''` is this database's own mark, and its `barrier` identifies the pause. The new mark keeps that id as

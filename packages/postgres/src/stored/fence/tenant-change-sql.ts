@@ -10,10 +10,13 @@ import { IS_MIGRATING } from './migrating.ts'
 
 // The triggers for an UPDATE that changes a row's tenant column, at the database that runs it.
 //
-// Example: an order passes from tenant 1 to tenant 2. If another region owns tenant 2, that region would never get the row,
-// so the update is refused. If this database owns both, a subscriber may still replicate only one of them. So the update is
-// written with all its TOAST values, between two signals (replicated inserts into `meridian.signal`) by which a subscriber
-// notices a missing row. Rows of child tables, whose tenant column is filled from a parent row, follow their parent.
+// Example: an order passes from tenant 1 to tenant 2. If another region owns tenant 2, that region would never get the row, so
+// the update is refused. If this database owns both, the update runs, and rows of child tables, whose tenant column is filled
+// from a parent row, follow their parent. But a subscriber may replicate only tenant 2, and so lack the old row:
+//
+// - If its row filter turns the update into an insert, unchanged TOAST values would be missing. So all are written anew.
+// - If it gets the update itself, PostgreSQL skips that silently. So the update stands between two signals (replicated inserts
+//   into `meridian.signal`). A subscriber that gets no row between them copies tenant 2 again.
 //
 // A row whose tenant is NULL is a global row, which only the home region writes. `meridian.admit` checks that this database
 // owns a tenant, and notes that in the setting `meridian.gates` for a second check at the commit.
@@ -34,22 +37,24 @@ const HAS_CHILD_TABLES = `to_regproc('meridian.follow') is not null`
  * 3. `has_changed`, the WHEN condition of the AFTER trigger, checks the final tenants again, and sends the second signal.
  * 4. `lead_children`, the AFTER trigger, passes the new tenant on to the rows of child tables.
  *
- * A global row to which any tenant may refer can get a tenant only if this database owns all tenants (`holds_all`). Otherwise rows in
- * other regions could lose the row that they refer to. The agent, the process that manages the database, sums up the changes.
+ * A global row to which any tenant may refer can get a tenant only if this database owns all tenants. Otherwise rows in other
+ * regions could lose the row that they refer to. `holds_all` checks that, and keeps it true until the commit, by a shared lock
+ * on all shards (`FENCE_LOCKS`), which each move waits for. It refuses if a move may have begun already: a shard is not open,
+ * or the sequence `narrowed` shows that one was closed after the transaction's snapshot. A shard without an `opening` has
+ * tenants that were never assigned, and is always writable.
+ *
+ * A move that separates the two tenants would make such updates fail. To warn the operator before that move, they are logged in
+ * `meridian.tenant_change`, and counted by the agent, the process that manages the database. `holds_all` logs to
+ * `meridian.mixed_write` for the same purpose, with `/*;` for all tenants.
  *
  * The SQL uses these names from other scripts:
  *
  * - `owns` tells whether a tenant is in a range (shard) of this database. If neither tenant is, or if one is negative, `admit`
  *   raises the usual error. `admit_global` is `admit` for global rows, which count as rows of the lowest tenant (`home`).
- * - `holds_all` takes the shared lock on all shards (`FENCE_LOCKS`), which each move waits for. A shard without an `opening` has
- *   tenants that were never assigned, and is always writable. If the sequence `narrowed` is above the version that was read, a
- *   shard has since stopped admitting writers. The row in `meridian.mixed_write` is for statistics, and its `/*;` means all
- *   tenants.
  * - `meridian.child_table` lists the child tables. `via` is a child's foreign key column to its parent, and `follow` gives the
  *   children of a parent row its tenant.
  *
- * A subscriber that replicates only the new tenant, and gets no row between the two signals, copies that tenant again. A signal
- * is deleted at once, because only its insert in the WAL matters.
+ * A signal is deleted at once, because only its insert in the WAL matters.
  */
 export const tenantChangeSql = (type: KeyType): string => {
   const home = `${quoteText(homeTenant(type))}::${type}`

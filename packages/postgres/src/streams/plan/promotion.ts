@@ -57,9 +57,13 @@ export function isLostInPromotion(writer: Overview, position: Pick<Position, 'bo
 }
 
 /**
- * Whether a promotion may have removed commits of this ownership, or of an earlier one from whose rows it began. It tests the
- * positions at which the ownership began (`since`), from which it took its rows (`base`), and up to which it has each former
- * owner's writes (`history`). Any promotion since one of them counts, in this database or in a peer that answers.
+ * Whether a promotion may have removed commits that the rows of this ownership should have. A former owner asks this when it
+ * lists the transactions that it has lost. If a promotion may explain a gap in that list, it saves the differing rows and goes
+ * on, instead of waiting for an operator.
+ *
+ * Example: eu-west took a range over from us-east. `since` is the position in eu-west's writes at which it began, and `base`
+ * the one in us-east's writes from which it continued. `history` has such a position for each former owner. Any promotion after
+ * one of these positions counts, in this database or in a peer that answers.
  */
 export function mayLackByPromotion(facts: Facts, { since, base, history }: Ownership): boolean {
   const boots = [facts.local, ...reachable(facts)].flatMap((state) => state.boots)

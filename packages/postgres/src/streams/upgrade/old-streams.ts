@@ -59,28 +59,30 @@ export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefin
 }
 
 /**
- * Whether this old slot may be needed to list the transactions that a failover has lost. The retention slot normally keeps
- * that WAL, but 0.4.0 advanced it past the standbys.
+ * Whether this old slot must stay although nobody reads it. After a failover, the former owner lists the lost transactions by
+ * decoding its WAL from where the new owner stopped applying it. A slot without a subscriber, the retention slot, normally
+ * keeps that WAL. But 0.4.0 let that slot advance beyond what the standbys had applied, so only the old slot may still have it.
+ *
+ * Example: eu-west's old stream from this database ended at LSN 700. If eu-west takes over with those rows, the commits after
+ * 700 are lost, and are read from that stream's slot.
  */
 export function isKeptForList(facts: Facts, slot: Slot): boolean {
   const { local, self } = facts
   if (!isOldSlot(local, slot)) return false
   /**
-   * The last position in this database's WAL that a peer's copy has applied. It is the copy's own `position` if this database was
-   * its last owner, and otherwise its `history` of former owners has it. If an old stream ended there, the position names its
-   * `slot`.
+   * How far a peer's copy has applied this database's writes: LSN 700 in the example, with the name of the old `slot`. A copy
+   * has that as its `position` while this database is its latest owner, and in its `history` once it has a later one.
    */
   const placeOf = (copy: Copy): Position | undefined =>
     copy.state === 'void' ? undefined : copy.position.node === self ? copy.position : copy.history[self]
   return ownOwnerships(local.copies).some(
     (ownership) =>
-      // A `retired` ownership has ended, and its lost transactions are not listed yet.
+      // The failover may have happened: a `retired` ownership has ended, and its lost transactions are not listed yet.
       ownership.state === 'retired' ||
       reachable(facts)
         .flatMap(({ copies }) => overlapping(copies, ownership).map(placeOf))
-        // A peer's rows stopped at this slot, so a takeover from them would lose what the slot still has. The generation rises
-        // with each new owner: a position from before this ownership began (`since`) belongs to an earlier one, and does not
-        // count.
+        // Or it may yet happen, from a peer whose rows stopped at this slot. The generation rises with each new owner, so a
+        // lower one than at the start of this ownership (`since`) marks rows of an earlier ownership, which do not count.
         .some((at) => at?.slot === slot.name && at.generation >= ownership.since.generation),
   )
 }

@@ -262,8 +262,11 @@ export class Transaction {
   async prepareFor(statement: Classified): Promise<void> {
     const { databases, lead } = this.#options
     const { tables, functions, code, isSeen, fills, retypes } = statement
-    // Go on only if the statement returns rows (`isSeen`), may write some (`fills`), or changes a column's type (`retypes`),
-    // which may rewrite a table with noted rows. It must also name a table or function, or be a DO block (`code`).
+    // Only three kinds of statements need preparing:
+    // - One that returns rows (`isSeen`), because the tool would take the lead's rows for those of all databases.
+    // - One that may write rows (`fills`), because the commit must compare them.
+    // - A change of a column's type (`retypes`), because it may rewrite a table, after which earlier notes are useless.
+    // A statement reaches no rows unless it names a table or function, or is a DO block (`code`).
     if (!(isSeen || fills || (retypes && this.#hasNoted)) || tables.length + functions.length + code.length === 0)
       return
     const key = keyOf(statement)
@@ -354,7 +357,7 @@ export class Transaction {
   async #settleAll(decide: Decide): Promise<{ decisions: Decision[]; found: Outcome[] }> {
     const { members, nearest, isLeadWhole } = this.#options.databases
     const before = await Promise.all(this.#before)
-    // Each sequence's furthest next value in any database, from before the transaction.
+    // A sequence whose increment has changed must continue beyond the ids of all databases. Its floor is that bound.
     const sequenceFloors = sequenceFloorsOf(before)
     const beforeOf = (member: Member): Before => ({
       ...(before[members.indexOf(member)] ?? assertNever()),
@@ -446,8 +449,9 @@ export class Transaction {
     for (const [table, ...same] of Map.groupBy(all, quoteTable).values()) {
       if (table === undefined) continue
       const perDatabase = [table, ...same]
-      // `fallbacks` are the values that existing rows got for new columns. `hasRows` is false if no rows need comparing.
-      // `notes` counts the noted writes, and null makes the comparison read the whole table.
+      // `ADD COLUMN ... DEFAULT now()` gives existing rows a value (`fallbacks`) without writing them, so there are no notes.
+      // If these values differ, `notes` (the count of noted writes) becomes null, which makes the comparison read the whole
+      // table. If they are equal, a table without written rows needs no comparison.
       const hasSameFallbacks = areAllEqual(perDatabase.map(({ fallbacks }) => fallbacks))
       if (hasSameFallbacks && perDatabase.every(({ hasRows, notes }) => !hasRows || notes === 0)) continue
       const notes = hasSameFallbacks && perDatabase.every((each) => each.notes !== null) ? table.notes : null
