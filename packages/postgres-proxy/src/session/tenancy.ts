@@ -17,8 +17,14 @@ import type { Upstream } from './upstream.ts'
  * comment). A key is an encoded tenant. This class keeps `upstream.key`, which chooses the session's database, up to date. It
  * never moves the session itself.
  *
- * A transaction is diverted if it is routed by a key of its own. It is visiting if the proxy has led it to another database
- * unasked, as when a session without a tenant updates a row that another region owns.
+ * A transaction is diverted if it is routed by a key of its own, its `route`. It is visiting if the proxy has led it to another
+ * database unasked, where it must not use what exists only in one database, such as unreplicated tables. For example, in a
+ * session of tenant 1:
+ *
+ *     the transaction                              key  named  current  route
+ *     names no tenant                              1    -      1        -
+ *     runs `SET LOCAL meridian.key = 2`            1    2      2        2      diverted
+ *     is led to tenant 3, which has another owner  1    -      1        3      diverted and visiting
  */
 export class Tenancy {
   /** The session's tenant. */
@@ -27,20 +33,28 @@ export class Tenancy {
   named: Key | undefined
   /** An earlier transaction has named its own tenant, so the proxy expects that again, and delays a BEGIN until it knows. */
   namesTransactions = false
-  /** What the running transaction has done to the session's tenant. `undone`: a rollback may have taken that back. */
+  /**
+   * What the running transaction has done to the session's tenant. After any change, the proxy cannot replay the transaction in
+   * another database. `undone` means that a rollback may have taken the change back, so the proxy must ask the database for the
+   * tenant when the transaction has ended.
+   */
   change: 'set' | 'reset' | 'undone' | undefined
-  /** The setting through which the session last set its tenant. */
+  /** The setting through which the session last set its tenant. If the two tenant settings differ, this one decides the route. */
   setting: string = KEY_SETTING
   /**
    * The session-level value of each tenant setting that the session has set. There can be two such settings: `meridian.key`,
-   * and the application's own, such as `app.tenant_id`.
+   * and the application's own, such as `app.tenant_id`. When the proxy reads both from the database, it compares them with these
+   * values to find out which one has changed.
    */
   readonly #sessionValues = new Map<string, Key | undefined>()
-  /** The tenant in each setting that the running transaction has changed. */
+  /** The same for the settings that the running transaction has changed. */
   readonly #transactionValues = new Map<string, Key | undefined>()
   /** The transaction has emptied the setting that had its tenant. */
   #isCleared = false
-  /** The transaction has named tenants of different owners, one after the other. */
+  /**
+   * The transaction has named tenants of different owners, one after the other. The proxy then refuses a query string that goes
+   * on after a COMMIT or ROLLBACK, because the rest of it may belong in another database.
+   */
   hasChangedOwner = false
   /** The tenant that the transaction had when its visit began. The wrapper distinguishes "no tenant" from "no visit". */
   #visitOrigin: { readonly key: Key | undefined } | undefined
@@ -195,7 +209,7 @@ export class Tenancy {
   /** Gives the running transaction a tenant of its own, as SET LOCAL does, and routes it by that tenant. */
   name(key: Key): void {
     this.namesTransactions = true
-    // Emptying the tenant's setting has counted as a visit (see `clear`). Naming a tenant ends that.
+    // The application now chooses the database again, which ends the visit that `clear` has begun.
     if (this.#isCleared) this.#visitOrigin = undefined
     this.#isCleared = false
     this.divert(key)
@@ -204,8 +218,8 @@ export class Tenancy {
   }
 
   /**
-   * Notes that the transaction has no tenant any more. It stays in its database, as if a session without a tenant had been
-   * led there.
+   * Notes that the transaction has emptied its tenant setting. It stays in its database, although no tenant of its own leads
+   * there any more. So this counts as a visit, as if a session without a tenant had been led there.
    */
   clear(): void {
     this.divert(this.#route ?? this.current)

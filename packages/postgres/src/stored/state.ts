@@ -40,11 +40,14 @@ export interface Position {
   readonly barrier?: string | undefined
   /** Set if a stream of 0.4.0 has ended here: its slot at the owner. */
   readonly slot?: string | undefined
-  /** The copy may lack earlier commits. */
+  /**
+   * The copy may lack commits from before this position, for example because its stream has skipped transactions. Replication
+   * never resumes from such a position, so the rows must be copied again.
+   */
   readonly doubted?: boolean | undefined
   /** Set if the apply worker has restarted since the mark `n`. The copy lacks any commits that these restarts skipped. */
   readonly restarts?: readonly WorkerRestart[] | undefined
-  /** The copy's rows were found to differ from the owner's. */
+  /** The copy's rows were found to differ from the owner's. They may exist only here, so they are saved before a deletion. */
   readonly differs?: boolean | undefined
   /** Set at the barrier of a planned move: how far the owner had the global rows. The next owner must have them that far too. */
   readonly home?: HomeProgress | undefined
@@ -86,8 +89,9 @@ interface CopyBase extends KeyRange {
   /** Set if these are the keys of a tenant that is set aside. The plan does not copy them again. */
   readonly refusal?: Refusal | undefined
   /**
-   * Set on rows that are kept until the quarantine is dropped: the owner's position when they were first kept. The drop
-   * gives up only the rows that the owner lacked then. If it is restored to an earlier position, they are kept again.
+   * Set on rows that are kept until an operator drops the quarantine: the owner's position when they were first kept. By that
+   * drop, the operator gives up only the writes that the owner lacked at this position. If the owner is restored to an earlier
+   * one, it lacks more than that, so the rows are kept again.
    */
   readonly ownerAt?: Position | undefined
 }
@@ -98,7 +102,7 @@ export interface Refusal {
   readonly table: string
   /** Key, cause and remedy, for people. */
   readonly text: string
-  /** The row in the way exists only here. A new copy would delete it, so a person must ask for that. */
+  /** The replicated row conflicts with one that exists only here. A new copy would delete that, so a person must ask for it. */
   readonly differs?: true
 }
 
@@ -114,7 +118,10 @@ export interface VoidCopy extends CopyBase {
   readonly was?: Position | undefined
   /** The rows may be the last copy of some writes, and stay until an operator drops the quarantine of `shard`. */
   readonly isKept?: boolean
-  /** Only where the global rows belong: they are missing, or half deleted. Without this, tenants still read the old ones. */
+  /**
+   * Set on the copy that covers the global rows if those are missing, or about to be deleted. Tenants need global rows, so it
+   * matters whether outdated ones are still there to be read.
+   */
   readonly isEmpty?: true
 }
 
@@ -193,7 +200,10 @@ export interface Stream {
   readonly tables: string
   /** The timeline of this database when the stream got its slot. */
   readonly timeline: string
-  /** `freezes` of {@link SchemaState} when the stream was created or refreshed. It counts only while the stream has no mark. */
+  /**
+   * `freezes` of {@link SchemaState} when the stream was created or refreshed. It shows whether the schema has changed since, as
+   * during the initial copy. Once the stream has a mark, that has the source's later count.
+   */
   readonly freezes: number
   /** When the stream was created, by the source's clock. An earlier state of the source lacks the slot. */
   readonly madeMs: number
@@ -345,8 +355,8 @@ export interface SchemaState {
   readonly version: number
   readonly digest: string
   /**
-   * The progress of the schema: twice `version` once that version has also run its steps after activation, and until then one
-   * less.
+   * The progress of the schema as one number, by which two databases can be compared. Version 3 has level 5 until its steps after
+   * the activation have run too, and then level 6. So an odd level means that a schema change is half done.
    */
   readonly level: number
   /** How many changes ran inside a freeze, a pause of all writes. Rows travel only between databases with the same count. */

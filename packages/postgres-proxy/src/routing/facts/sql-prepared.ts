@@ -49,7 +49,12 @@ export class SqlPrepared {
     for (const name of names) this.#add(name, sql, mayNeedHome)
   }
 
-  /** Notes a response, and forgets deallocated texts once all has succeeded. @param isAnswered no other response is due */
+  /**
+   * Notes a response. The texts of a DEALLOCATE are forgotten only once everything sent has succeeded. After an error they stay,
+   * because the DEALLOCATE may not have run.
+   *
+   * @param isAnswered no other response is due
+   */
   noteResponse(type: number, isAnswered: boolean): void {
     if (this.#dropping.size === 0 && !this.#isDroppingOverflow) return
     if (type === SERVER.ready && isAnswered) {
@@ -79,7 +84,7 @@ export class SqlPrepared {
       return known?.every((text) => text !== undefined) ? known : (this.#overflowText ?? [])
     }
     const names = scanned?.executes ?? namesAfter('execute', sql)
-    // A list that was cut off may lack any name.
+    // `namesAfter` stops after `NAMES_MAX` names. The rest of the text may execute any other, so all known texts are added.
     const texts = new Set((names.length > NAMES_MAX ? [...names, ...this.#texts.keys()] : names).flatMap(textsOf))
     if (texts.size === 0 && statement.sql !== undefined) return statement
     const text = [...texts, sql].join('\n;')

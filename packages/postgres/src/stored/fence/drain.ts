@@ -38,7 +38,10 @@ export interface DrainOptions {
   readonly spent?: readonly HeldLock[]
 }
 
-/** Proxies hold new transactions back once the cluster announces a freeze. Running ones get this long for their first write. */
+/**
+ * Proxies hold new transactions back once the cluster announces a freeze. A running one shows in `pg_locks` as a writer only from
+ * its first write on, so it gets this long to make that write.
+ */
 const NOTICE_MS = 100
 const GRACE_MS = 2_000
 /** Before a freeze: each time a writer has been awaited for this long, the proxies let their waiting transactions start. */

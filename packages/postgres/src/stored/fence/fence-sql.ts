@@ -37,21 +37,29 @@ export { BASE_LOCKS } from './locks.ts'
  * that is never reused), a fencing token, and the number of a sequence `lease_N`. That sequence holds the end of the lease,
  * in milliseconds of the database's clock. It is unlogged, so a crash or a promotion closes every shard.
  *
- * Each change of these rows raises the fence's version. An old snapshot hides the change, but hides neither a row's `xmax` nor a
- * sequence. So three sequences hold the last version of each kind of change that matters to writers: `narrowed` for one that shut out
- * new writers, `revoked` for one that shut out running writers, and `replaced` for one that replaced an opening. A writer may rely on
- * an outdated row as long as they do not exceed the version that it has read, so a split or a merge of shards fails no transaction.
- * A fourth, `regrouped`, has the last version that gave a shard another lease sequence. It matters only while some lease has ended.
- * The sequence `calm` combines the version and the earliest end of a lease, so that the usual write needs only one comparison.
+ * A writer's snapshot may show an outdated row of a shard, but it never hides the value of a sequence. So each change of these
+ * rows raises the fence's version, and a change that matters to writers also stores that version in a sequence:
+ *
+ * - `narrowed`: new writers of a shard are refused.
+ * - `revoked`: running writers may not commit either.
+ * - `replaced`: a shard's row has given way to one with another opening.
+ * - `regrouped`: a shard has got another lease sequence. This matters only while some lease has ended.
+ *
+ * Example: a REPEATABLE READ transaction sees version 12, in which its shard is open, and version 13 freezes that shard. At its
+ * first write, the transaction finds 13 in `narrowed`, and a nonzero `xmax` in the shard's row, so it is refused. If version 13
+ * had only split the shard, `narrowed` would not have risen, and the write would pass. To spare the usual write these checks, the
+ * sequence `calm` combines the version and the earliest end of a lease in one number.
  *
  * A row without an id holds tenants that belong to no shard yet, in a database that was adopted with its data. They need no
- * lease. Whenever a shard takes some of them, these rows get the next `layout` number, and a freeze (the pause of new writes
- * before a move) waits for the writers of older layouts.
+ * lease, and their writers lock only the row's `layout` number, which rises whenever a shard takes some of these tenants. A
+ * writer of an older layout may therefore have written any shard, so every freeze (the pause of new writes before a move) waits
+ * for it.
  *
  * The remaining objects are these:
  *
  * - In `meridian.shard`, `start_key` and `end_key` are the bounds as Meridian's keys, and `low` and `high` are the same bounds as
- *   values of the tenant column. `gate` is a number by which `meridian.gauge` reads the shard's opening or the end of its lease.
+ *   values of the tenant column. `gate` identifies the shard to the function `meridian.gauge`, which returns its opening (negated
+ *   while it is frozen) or the end of its lease.
  * - The sequence `lease_0` (`EARLIEST`) has the earliest end of all leases. `recalls` numbers the notifications that proxies
  *   confirm.
  * - `lease_end` reads a lease sequence. `endsSql` turns the special value for a lease without an end into a time in the year

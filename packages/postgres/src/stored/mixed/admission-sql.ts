@@ -27,17 +27,23 @@ import { IS_RELAYED, IS_TENTATIVE, PLAN_ONCE, RECORD_TRIGGER } from './protocol.
  *   tenant. It returns the text with which the proxy replays the transaction there, or NULL if that is not possible. The text has the
  *   ids and times that defaults have generated so far, because the application may have seen them.
  *
- * `stays_for_tenant` says no for a session that is not relayed, and at the home (`owns(null)`). Otherwise it says yes if:
+ * `stays_for_tenant` says no if no proxy could pass the changes on, if this database is the home (`owns(null)`) and so commits
+ * them itself, or if an obstacle rules the two-phase commit out. Otherwise it says yes if the transaction cannot go to the home:
  *
- * - the proxy replays the transaction here because it has turned out to need a tenant of this database
- *   (`IS_REPLAYED_GLOBAL_WRITE`);
- * - or there is no obstacle, and the home could not repeat the transaction (`IS_REPLAYED_TO_STAY`), or it has a gate, or it has
- *   locked rows in a table whose rows all have a tenant.
+ * - The proxy has replayed it here because it needs a tenant of this database (`IS_REPLAYED_GLOBAL_WRITE`). In this case alone,
+ *   the function does not look for an obstacle.
+ * - The home has failed to repeat it (`IS_REPLAYED_TO_STAY`).
+ * - It has written a tenant (`HAS_GATE`), which only this database may do.
+ * - It has locked a tenant's rows, as with SELECT FOR UPDATE. `pg_locks` shows only the table, so this counts only if the tenant
+ *   column is NOT NULL. Otherwise the locked rows could be global ones.
  *
- * In `mixed_obstacle`, a standby name with `meridian_` means synchronous mode, in which commits wait for another region.
- * `RECORD_TRIGGER` is the trigger that records tentative writes. The setting `meridian.globals` lists the OIDs of the global
- * tables that the transaction has written. Each entry of `meridian.generated` has the start time of its statement at index 2.
- * `replay_value` omits those of the running statement, whose results the application has not seen.
+ * In `mixed_obstacle`, a standby name with `meridian_` means synchronous mode, in which commits wait for another region. That
+ * would deadlock: the commit here would wait for the home's apply worker, and that worker for the transaction that is prepared at
+ * the home. Without `RECORD_TRIGGER`, a table's tentative writes would not be recorded.
+ *
+ * `transaction_obstacle` checks each global table that the transaction has written, whose OIDs are in `meridian.globals`.
+ * `replay_value` omits the generated values of the running statement, because the application has not seen them. It recognizes
+ * them by the statement's start time, which each entry of `meridian.generated` has at index 2.
  */
 export const MIXED_ADMISSION_SQL = `
 -- The keys that protect requests on their way through the proxy: see signing-sql.ts. The agent creates and replaces them.

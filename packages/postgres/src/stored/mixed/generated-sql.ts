@@ -23,8 +23,8 @@ const IS_GENERATED = `coalesce(nullif(typbasetype, 0), atttypid) = any('{int2,in
  *
  * A note is the JSON array `[digest, generated values, start time of the statement]`. `noted` has the notes of this attempt, and
  * `earlier` the unused ones of the attempt before, which the setting holds in hex after an `x`. A note that has been used is
- * removed, so that equal rows get their values in order. `SEVERAL_GATES` matches more than one gate, which means that a tenant
- * was written.
+ * removed, so that equal rows get their values in order. The global rows have at most one gate, so several (`SEVERAL_GATES`)
+ * prove that a tenant was written.
  */
 export const GENERATED_SQL = `
 create or replace function meridian.keep_generated() returns trigger language plpgsql set search_path = pg_catalog, pg_temp as $$

@@ -3,8 +3,10 @@
 // agent (the process that manages it) sends the changes to the home as a signed request, the JSON `document`. Its
 // parents are the global rows to which its foreign keys refer, and its claims are the rows that reserve unique values.
 //
-// A request of 0.7.0 has another signature, and lists its parents as queries, in the field `parents`. A home of 0.7.0 runs these
-// queries, and checks no foreign key without them. A later home never runs them, but compares them with its own.
+// A request of 0.7.0 has another signature, and lists its parents as queries, in the field `parents`. A home of 0.7.0 checks
+// foreign keys only by running these queries, so a later origin must still supply them. A later home runs no SQL from a request,
+// because that has passed through the application's session, and would run with the agent's privileges. It derives the queries
+// from its own catalog, and uses `parents` only to choose among them.
 
 /**
  * The functions of 0.7.0 that `install`, the command that upgrades Meridian's SQL in a database, leaves in place for running
@@ -33,9 +35,12 @@ export const isOldParentSql = (query: string): string =>
 export const FOR_OLD_HOME = `document || jsonb_build_object('parents', array(select meridian.required_parents(document)))`
 
 /**
- * A JSON path condition for a change that frees a claim which the origin has not replicated yet. A home of 0.7.0 would refuse it
- * for ever. A change has the row before (`old`) and after (`new`), so `new == null` is a delete. Only a claim that a later home
- * accepts from an outdated replica has `writers`. Each stored claim has a random `stamp`, so an `old` without one was never seen.
+ * A JSON path condition for a change that a home of 0.7.0 would refuse for ever: the delete of a claim that the origin has never
+ * seen. Example: a tenant inserts the slug `summit`, and deletes it before replication has brought its claim back from the home.
+ * The origin cannot then name the claim's `stamp`, the random value by which that home checks that the origin's row was current.
+ * A later home needs only `writers`, the tenants that have written the value.
+ *
+ * A change has the row before (`old`) and after (`new`), so `new == null` is a delete.
  */
 const FREES_UNSEEN = 'exists(@.writers) && @.new == null && !exists(@.old.stamp)'
 

@@ -67,9 +67,11 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   // `copied` is set for a table synchronization slot: the subscription's oid and the system identifier in the slot's name.
   const copied = parseCopySlotName(slot.name)
   if (copied === undefined && !isStreamName(slot.name)) return []
-  // Only unconfirmed WAL counts. WAL that an open transaction retains is not the subscriber's lag, and dropping the slot would
-  // not free it. Over the limit, a stream's slot is spared while its reader keeps up, and a table synchronization slot while it
-  // is in use or belongs to a server outside the pool.
+  // The limit protects the disk from a subscriber that lags, so only unconfirmed WAL counts. Dropping the slot would not free
+  // the WAL that an open transaction retains. Three kinds of slots may exceed the limit:
+  // - A stream's slot whose reader gets the heartbeats in time, because it is about to confirm that WAL.
+  // - A table synchronization slot that is in use, because it cannot advance before its table is copied.
+  // - A table synchronization slot of a server outside the pool, because it is not Meridian's.
   const unread = slot.confirmed === null ? slot.retainedBytes : facts.local.lsn - slot.confirmed
   if (
     unread > slotBytesMax &&
@@ -161,9 +163,10 @@ function planRetentionSlot(facts: Facts): Step[] {
 }
 
 /**
- * The LSNs at which this database stopped owning ranges of which it is still the owner or a standby by assignment. A new owner
- * that has no rows may copy (fetch) them from here, as of that LSN. If the range then returns here and is taken over again, the
- * lost transactions begin there.
+ * The LSNs at which this database's ownerships have ended, for the ranges of which it is still assigned a copy. The WAL from
+ * there on may be needed although no other database has a copy at that LSN yet. Example: the ownership here ends at LSN 700, and
+ * the new owner has no rows, so it copies (fetches) them from here as of 700. If the range then returns here and is taken over
+ * again, the list of lost transactions begins at 700.
  */
 const fetchableLsns = memo((ownerships: readonly Ownership[], assignments: Facts['assignments']): number[] =>
   ownerships
@@ -197,8 +200,8 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
 }
 
 /**
- * For each complete copy of another database that does not follow its subscription `steady`: the LSN up to which it has
- * the writes of this database's ownerships.
+ * Another database may have a complete copy that its subscription `steady` does not update. If that copy took over, the list of
+ * lost transactions would begin where the copy has stopped. Returns these LSNs.
  */
 const stoppedLsnsOf = memo(
   (copies: readonly Copy[], ownerships: readonly Ownership[], steady: string | undefined): number[] => {
@@ -207,8 +210,9 @@ const stoppedLsnsOf = memo(
         // Rows that are given up (`void`), or whose initial copy is running, cannot take over.
         if (copy.state === 'void' || copy.state === 'copying') return []
         if (copy.state === 'following' && copy.stream === steady) return []
-        // `since` is where the ownership began. A copy that has moved on to another owner has this one's position in its
-        // `history`. `firstMissingLsn` is the LSN from which on it may lack commits.
+        // Find how much of this database's WAL the copy has: its `position` says so if this database was its last source, and
+        // otherwise its `history` of former owners. WAL from before the ownership began (`since`) is never needed, because it
+        // has none of the ownership's commits. So an ownership since 500 gives 700 for a copy at 700, and 500 for one at 300.
         const { node, lsn = 0 } = ownership.since
         const reached = copy.position.node === node ? copy.position : copy.history[node]
         return [Math.max(lsn, firstMissingLsn(reached ?? {}))]

@@ -79,11 +79,12 @@ export class SchemaTarget implements SubjectHandler {
       await awaitLogin(context)
       const version = await planned(order, await order.versions.version(order.version.digest, signal), signal)
       if (version.number <= order.active.number) return
-      // A version with steps is refused while replication cannot apply some row. `badRow` describes that row.
+      // A version with steps cannot succeed while replication is unable to apply some row (see `#awaitTenants`). So refuse it
+      // now, before anything has changed. `badRow` describes that row.
       const badRow = version.plan.steps.length > 0 ? this.#options.stalls?.badRows[0] : undefined
       if (badRow !== undefined) throw new MeridianError('INVALID_ARGUMENT', badRow)
-      // `preflight` throws if the version cannot be applied, and returns the checks that it had to skip. A version that only
-      // records what `schema run` has done may need no check, as the order's `hints` show.
+      // `preflight` throws if the version cannot be applied, and returns the checks that it had to skip. It costs several round
+      // trips to the peers, which `schema run` can save: it compares their tables itself, and passes the result in `hints`.
       this.#unchecked = (await needsNoCheck(context, version, order.hints)) ? [] : await preflight(context, version)
     })
   }
@@ -109,7 +110,8 @@ export class SchemaTarget implements SubjectHandler {
         db,
         'select version as number, digest, label from meridian.schema join meridian.schema_version on version = expanded',
       )
-      // Drift is a change of the tables by hand since the last completed version. It cannot be told while a version is pending.
+      // Drift is a change of the tables by hand since the last completed version. While a version is unfinished, the tables
+      // differ anyway, so drift cannot be detected.
       const tables = (await readJournal(db)).pending.length === 0 ? await tableDigests(db) : undefined
       const drift = tables && (await driftOf(db, config.database, tables))
       const details = {
@@ -122,13 +124,13 @@ export class SchemaTarget implements SubjectHandler {
   }
 
   /**
-   * Brings the database to the order's version and stage. It first undoes the pending versions that do not lead to that
+   * Brings the database to the order's version and stage. It first undoes the unfinished versions that do not lead to that
    * version, and then takes each missing version through expand, activate and contract, as far as the order allows.
    */
   async #reach(context: SchemaContext, order: Order): Promise<void> {
     const { db, signal } = context
     const { stage, versions, active } = order
-    // The journal is this database's record of the versions that it has completed, and of those that are pending.
+    // The journal is this database's record of its last completed version, and of the unfinished ones (`pending`).
     const first = await readJournal(db)
     // A database without any version may have joined later with current tables. It then takes its version from a peer.
     if (first.completed === 0 && first.pending.length === 0 && active.number > 1)
@@ -150,7 +152,7 @@ export class SchemaTarget implements SubjectHandler {
     )
     let hasNewTables = false
     for (const stored of versionsToApply) {
-      // A pending version has not passed the gate, so it is at most expanded. Earlier ones are activated and contracted too.
+      // A version that still waits for its gate (`isPending`) may have to be undone, so it is at most expanded.
       const isPending = stored.number > active.number
       if (isPending && stage === 'check') break
       const version = await planned(order, stored, signal)
@@ -280,7 +282,7 @@ const passedGate = (number: number, order?: Order): MeridianError =>
       'If the cluster was restored from an old backup, apply the same migrations again',
   )
 
-/** Undoes the chosen pending versions, the newest first. @throws MeridianError VERSION_MISMATCH if one is already active here */
+/** Undoes the chosen unfinished versions, the newest first. @throws MeridianError VERSION_MISMATCH if one is already active */
 async function undoVersions(
   context: SchemaContext,
   shouldUndo: (entry: { readonly digest: string; readonly reverting: boolean }) => boolean,
