@@ -25,9 +25,12 @@ export interface LockSettings {
    * The setting `meridian.regional` includes `locks`, so the session shares its locks only with the sessions in its own database.
    */
   readonly isRegional: boolean
-  /** The session's own connection holds an advisory lock. */
+  /** The session's own connection holds an advisory lock, so its next lock statements normally run there too. */
   readonly hasOwnLocks: boolean
-  /** Whether the isolation level is REPEATABLE READ or SERIALIZABLE: that of the present transaction, and the session's default. */
+  /**
+   * Whether the isolation level is REPEATABLE READ or SERIALIZABLE: that of the present transaction, and the session's default.
+   * Reads under a lock must see the commits of its last holder, which a snapshot that was taken too early would miss.
+   */
   readonly keepsSnapshot: boolean
   readonly keepsSnapshotByDefault: boolean
   /** 0 means no limit. */

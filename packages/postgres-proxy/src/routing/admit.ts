@@ -111,7 +111,10 @@ function mayUseRegionalState({ destinations, tenancy, server, locks }: RoutedSes
   return tenancy.current !== undefined && catalog.forSessions.localTables.size > 0 && server.address !== reading.address
 }
 
-/** Before the first catalog is loaded, a statement runs only if no check could apply to it. */
+/**
+ * Before the first catalog is loaded, nothing can be analyzed. A statement then runs only if an analysis could not change its
+ * route: all checks are off, or the database will reject it anyway, or neither its rows nor regional state need checking.
+ */
 function withoutCatalog(session: RoutedSession, statement: Statement, checksRows: boolean, sinceMs: number): Admission {
   const { destinations, server, tenancy, watch } = session
   const view = destinations.copyAt(server.address)?.view
@@ -124,7 +127,7 @@ function withoutCatalog(session: RoutedSession, statement: Statement, checksRows
     isRejected(session, statement) ||
     ((!checksRows || areChecksOff || onlyEnds) && !mayUseRegionalState(session, statement))
   if (!mayRun) return awaitCatalog(session, sinceMs)
-  // The check starts to load the catalog.
+  // The call is made for its side effect: it starts to load the catalog.
   if (tenancy.current === undefined) isCatalogFresh(session)
   session.locks.noteRunsHere()
   return RUN
@@ -192,7 +195,7 @@ function carryOut(
 
 /** Makes the statement wait for the catalog, and refuses it once it has waited for the proxy's limit, `holdMs`. */
 function awaitCatalog(session: RoutedSession, sinceMs: number): Admission {
-  // The check starts to load the catalog.
+  // The call is made for its side effect: it starts to load the catalog.
   isCatalogFresh(session)
   if (systemClock.nowMs() - sinceMs <= session.upstream.options.holdMs) return awaitPoll(session, sinceMs)
   const cause = session.destinations.catalog.failure ?? 'it has no answer yet'

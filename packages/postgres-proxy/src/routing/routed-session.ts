@@ -65,20 +65,27 @@ export interface RoutedSession {
    */
   readonly exchange: Readonly<{ status: number; isAnswered: boolean; isIdle: boolean; isRunningBatch: boolean }>
   /**
-   * `current` is the transaction's tenant. `isDiverted`: the transaction is routed by a key of its own, and not by that of its
-   * session. `isVisiting`: the proxy has led it to another database than its tenant or its session would have.
+   * `current` is the tenant that the client has named for the transaction, or else for the session. For example, in a session
+   * without a tenant in eu-west, while us-east owns tenant 42:
+   *
+   * - After `SET LOCAL meridian.key = 42`, `current` is 42. The transaction `isDiverted`: it is routed by a key of its own.
+   * - If the proxy instead sends `UPDATE ... WHERE tenant = 42` to us-east, `current` stays undefined. The transaction is
+   *   diverted too, and also `isVisiting`: it is in a database that the client has not asked for.
    */
   readonly tenancy: Readonly<{ current: Key | undefined; isDiverted: boolean; isVisiting: boolean }> & {
-    /** The session's own tenant. */
+    /** The session's own tenant, which outlasts the transaction. It stays undefined in both examples. */
     readonly key: Key | undefined
     /** Whether the transaction is routed to another database than the owner of this key. */
     isAwayFrom(key: Key | undefined): boolean
   }
-  /** The key by which the session is routed, and whether the session has reached the database that owns the key. */
+  /** `key` chooses the session's database now: 42 in both examples above. `isSettled`: the session has reached its owner. */
   readonly upstream: Readonly<{
     key: Key | undefined
     isSettled: boolean
-    /** Whether the session is in its proper database, `key` belongs in another, and neither is paused for a move. */
+    /**
+     * Tells a key that lives in another database from one that is only unavailable during a move. It is true if the session is
+     * at the owner of its own key, another database owns the given one, and no move has paused either.
+     */
     isOwnedElsewhere(key: Key): boolean
     /** `login` has the session's credentials, and `holdMs` limits how long a statement waits in the proxy. */
     options: Readonly<{ login: ServerLogin; holdMs: number }>
@@ -90,7 +97,7 @@ export interface RoutedSession {
   readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean; isKept: boolean }> & {
     /** A statement may have changed tenant rows, and its command tag does not tell. */
     mayHideWrite: boolean
-    /** Notes that a replay need not repeat the read that was just sent. */
+    /** Lets a replay skip the read that was just sent, because the replay's database may lack the tenants that it reads. */
     mayLeaveOut(): void
   }
   readonly transaction: {

@@ -47,7 +47,8 @@ export class TransactionNeeds {
     // An INSERT without pins (values that name a tenant) lets the database generate the id of a new tenant.
     this.#createsTenant ||= this.#tenant === undefined && analysis.reach === 'insert' && analysis.pins.length === 0
     this.#tenant = holdOf(analysis, 'tenant', this.#tenant)
-    // With a named tenant, `needsOf` covers global row locks, advisory locks, notifications and local tables.
+    // With a named tenant, the tenant is known from the start, so `needsOf` reports the needs of global row locks, advisory
+    // locks, notifications and local tables from the statement alone. Only without one must they be remembered here.
     if (!hasTenant || analysis.writes.has('global')) this.#global = holdOf(analysis, 'global', this.#global)
     this.#locksGlobal ||= !hasTenant && analysis.locks.has('global')
     if (!hasTenant) this.#regional ??= analysis.regional
@@ -55,13 +56,17 @@ export class TransactionNeeds {
     for (const needed of this.#together()) {
       if (this.#given.includes(needed.need)) continue
       this.#given.push(needed.need)
-      // Without a named tenant, `needsOf` also covers a single statement that does both things.
+      // If the first such statement causes a combined need by itself, as by writing a tenant and calling `pg_notify`, `needsOf`
+      // has judged that already. It does so only without a named tenant.
       if ((hasTenant || !isFirst) && !needs.some(({ need }) => need === needed.need)) needs.push(needed)
     }
     return needs
   }
 
-  /** Returns the needs of a statement itself, which may no longer be forwarded if its transaction cannot leave. */
+  /**
+   * Returns the needs of a statement itself. Earlier statements matter here too: the proxy can normally forward a read to a
+   * database that has its rows, but not if they have bound the transaction to one database.
+   */
   #ownNeeds(analysis: StatementAnalysis, hasTenant: boolean, regional: readonly PerDatabase[]): Needed[] {
     const atHome = this.#homeOnly ?? (this.#locksGlobal ? 'locks global rows' : undefined)
     // The bond is where earlier statements hold the transaction: in its session's database, at the home, or at its tenant's
@@ -81,7 +86,7 @@ export class TransactionNeeds {
   /**
    * Returns the needs that arise from combining the statements so far.
    *
-   * - `tenant-at-home`: the tenant must not move away from the session's database.
+   * - `tenant-at-home`: the tenant must stay in the session's database, whether or not that is the home of the global rows.
    * - `at-home`: the session's database must be the home.
    * - `tenant-with-home`: the home must own the tenant.
    * - `mixed-write`: the same, for a transaction that writes the global rows.

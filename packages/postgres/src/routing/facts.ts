@@ -57,18 +57,24 @@ export interface TransactionFacts {
   readonly isReplaying: boolean
   /** The transaction is open and has not failed, and the proxy is free to roll it back and begin it again. */
   readonly mayBeginAgain: boolean
-  /** The transaction is routed by another tenant than its session: it has named one, or the proxy has chosen one for it. */
+  /**
+   * The transaction is routed by a tenant of its own: it has named one, as by `SET LOCAL meridian.key = 42`, or the proxy has
+   * chosen one for it, as for `UPDATE ... WHERE tenant = 42`.
+   */
   readonly isDiverted: boolean
   /**
-   * The proxy has led the transaction to another database than that of its tenant or session, as to the home for a global
-   * write.
+   * The transaction is in a database that the client has not asked for: the proxy has led it to another owner for that UPDATE, or
+   * to the home for a global write. Following a `SET LOCAL` does not count.
    */
   readonly isAway: boolean
-  /** The transaction has left a database that lacks some tenants. */
+  /**
+   * The transaction has left a database that lacks some tenants. It may now read even its own region's tenants from a copy, so
+   * that copy must have their latest commits.
+   */
   readonly isForwarded: boolean
-  /** The fence has refused a write, and the transaction was replayed for that. */
+  /** The proxy has sent a write to a database whose fence refused it, and has then replayed the transaction elsewhere. */
   readonly wasRerouted: boolean
-  /** The transaction was replayed at the home for a global write, before the fence could refuse that. */
+  /** The proxy has foreseen that refusal for a global write, and has replayed the transaction at the home without trying. */
   readonly wasSentHome: boolean
   /** How often the transaction has changed its database. */
   readonly hops: number
@@ -220,7 +226,10 @@ interface Answers {
    * Of the per-database features that the statement may or may not use (`possibleUses`), those that a query has not ruled out.
    */
   readonly confirmedUses: readonly PerDatabase[] | undefined
-  /** The statement changes the definition of temporary relations only. */
+  /**
+   * The statement's DDL changes only temporary relations, and so not the schema that all databases share. For example, the name
+   * in `DROP TABLE t` means a temporary table, which hides (shadows) any permanent `t`.
+   */
   readonly isShadowed: boolean | undefined
   /** The session keeps its advisory locks on its own connection, because it has some there, or has asked for that. */
   readonly keepsOwnLocks: boolean | undefined

@@ -93,8 +93,8 @@ export class SharedCatalog {
    * @param login the credentials of any session
    */
   isFresh(fingerprint: CatalogFingerprint | undefined, address: string, login: ServerLogin): boolean {
-    // A load is needed only without a catalog, or if a different fingerprint was read after the catalog. If the database's
-    // fingerprint is unknown, nothing is loaded, but the catalog does not count as fresh either.
+    // A different fingerprint shows a change of the schema only if it was read after the catalog. An unknown one shows nothing:
+    // it is no reason for a load, and no proof that the catalog is fresh.
     const own = this.#fingerprint
     if (
       own !== undefined &&
@@ -236,8 +236,8 @@ export function isCatalogFresh({ destinations, upstream, server }: RoutedSession
 }
 
 /**
- * Delays a login until the catalog has the database's present functions. An older catalog is enough if the reading database
- * is silent.
+ * Delays a login until the catalog has the database's present functions. The proxy must know them from the session's first
+ * statement on, because a call such as `SELECT log_in('ann')` may set the tenant.
  *
  * @param address the database at which the session has just logged in
  * @throws Error if there is no catalog at all; the reason of `signal`
@@ -256,8 +256,9 @@ export async function awaitCatalog(
     // fingerprint.
     const { copy, failure } = destinations.watch(reading, login)
     const hasAnswered = (copy.view?.polledAtMs ?? -Infinity) > startMs - LOGIN.waitMs
-    // The first catalog is required, and comes from the login's database if the reading database is silent. A later one is
-    // awaited only briefly, and not at all after a failure.
+    // No session can do without a catalog, so the first one comes from the login's database if the reading database is silent.
+    // Afterwards, an old catalog is better than a blocked login. So the wait also ends if a poll or a load has failed, if the
+    // reading database is another one and is silent, or after `LOGIN.waitMs`.
     if (!catalog.forSessions.isRead) {
       if (nowMs - startMs > holdMs)
         throw new Error(`the proxy cannot read the catalog: ${catalog.failure ?? 'it has no answer yet'}`)

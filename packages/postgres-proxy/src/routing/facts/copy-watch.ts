@@ -1,11 +1,12 @@
 // Tracks how complete and how recent one database's copy of other owners' tenants is. A database holds the tenants that it owns,
 // and logically replicated copies of others. A query over all tenants would silently miss rows if a copy were incomplete or far
 // behind. So the proxy polls each database, on the connection of its `FenceWatch`, and routes statements by the resulting
-// `CopyView`. A recent poll that found the copy complete and recent enough is a copy lease, under which such queries may run.
+// `CopyView`. A poll that finds the copy complete and at most 2 s old normally grants a copy lease, the right to read it.
 //
 // Two things prove how recent a copy is. Heartbeats are rows that each owner writes periodically into its replication stream. A
 // receipt is an LSN of an owner, up to which the copy has applied that owner's commits. The reading database is where this
-// proxy's sessions without a tenant run. While its copy is being read, commits in other regions wait for it.
+// proxy's sessions without a tenant run. A client must be able to read its own writes there. So while a copy lease runs, the
+// proxy acknowledges a commit in another database only once this copy has it, or is too old to be read.
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
@@ -31,7 +32,15 @@ const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
  *
  * - `isOn`, `checksNamed`: the proxy's checks of reads are switched on, and also for sessions that name a tenant.
  * - `state`: the database is the `owner` of all tenants, or its copy is `complete`, still `coming`, or `absent` for some tenants.
- * - `isUnread`: no proxy has a copy lease there, and no later lease will lack a commit from before this poll.
+ * - `isUnread`: earlier commits need not wait for this copy. No proxy has a copy lease there, and none will get one until the
+ *   copy has those commits.
+ *
+ * For example, each of these polls leaves the following times, in seconds:
+ *
+ *     the poll finds the copy          polledAtMs  completeAtMs  currentAtMs  leasedAtMs
+ *     0.3 s old, and grants a lease    10          10            9.7          9.7
+ *     2.5 s old, and grants none       13          13            10.5         9.7
+ *     incomplete                       14          13            10.5         9.7
  */
 export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
   /** When the last poll was sent. */

@@ -9,9 +9,9 @@ import { hasPeriodSql, keyJsonSql } from './key-sql.ts'
 // its own cascade skips those orders, and it leaves a tombstone: a replicated row with the deleted key, from which the
 // other region runs the cascade later. In the SQL, `graves` is a JSON array of tombstones.
 //
-// A burial is a row whose deferred trigger tries these cascades at the commit. `stand_in` is the ctid of the deleted row, which
-// is inserted again for a moment so that PostgreSQL's check after SET DEFAULT passes. The setting `meridian.rows` carries it
-// from `begin_cascade` to `end_cascade`. The agent is the process that manages the database, and its role owns these functions.
+// A cascade that fails later could no longer undo the delete. So the deleting transaction tries these cascades before it commits.
+// A burial is the row whose deferred trigger does that. The agent is the process that manages the database, and its role owns
+// these functions.
 
 /** The triggers run as the agent's role. A key must have the same JSON whatever the session has set. */
 const AS_AGENT = `security definer set search_path = pg_catalog, pg_temp set timezone = 'UTC' set intervalstyle = postgres
@@ -25,7 +25,10 @@ const AS_AGENT = `security definer set search_path = pg_catalog, pg_temp set tim
 const IS_EXEMPT = `${RUNS_IN_EVERY_DATABASE}
     or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid))`
 
-/** The foreign keys `c` to the table or partition `part`, from tables other than global ones. Only those that act have triggers. */
+/**
+ * The foreign keys `c` to the table or partition `part`, from tables other than global ones. They are found by their triggers,
+ * because a foreign key without triggers is not enforced.
+ */
 const REFERRING = `pg_trigger join pg_constraint c on c.oid = tgconstraint
       and tgrelid = any(array(select pg_partition_ancestors(part)::oid) || part::oid) and confrelid = tgrelid and conparentid = 0
       and not exists (select from meridian.listed_table t
@@ -40,14 +43,18 @@ const FROM_CATALOG = `language plpgsql stable ${BY_INDEX} set enable_hashjoin = 
  * 1. `begin_cascade`, just before PostgreSQL's foreign key actions, inserts the tombstones. It sets `meridian.rows`, which makes
  *    another trigger (`skip-sql.ts`) skip the rows of tenants that other regions own.
  * 2. `end_cascade`, just after these actions, restores the setting, and inserts a burial.
- * 3. `at_burial`, at the commit, asks the other owners whether their cascades would fail, and tries them on the local replicas.
+ * 3. `at_burial`, at the commit, asks the other owners whether their cascades would fail. It also tries the cascades on the rows
+ *    that this database has, without changing any. A failure of either aborts the delete.
+ *
+ * ON DELETE SET DEFAULT needs more. After that action, PostgreSQL fails if a row still refers to the deleted key, as the skipped
+ * rows do, unless the key exists again. So step 1 inserts the deleted row again, as a stand-in, and step 2 removes it.
  *
  * `guard_keys` is a separate trigger for INSERT and UPDATE. It refuses to change or reuse a key that other regions may refer to.
  * Both are allowed if this database owns every tenant. `holds_all` tests that, and keeps the tenants here until the commit.
  *
  * During the actions, `meridian.rows` is `cascade DEPTH STAND_IN FORMER_VALUE`, which `end_cascade` parses into `said`. The
- * trigger depth tells it whether the value is from its own `begin_cascade`, and `-` means no stand-in. The SQL also uses these
- * names:
+ * trigger depth tells it whether the value is from its own `begin_cascade`. STAND_IN is the ctid of the stand-in, or `-` if there
+ * is none. The SQL also uses these names:
  *
  * - `mark_cascade` notes which tenants the actions write, so that the statistics of writes to both global rows and tenants omit
  *   them.
@@ -57,7 +64,8 @@ const FROM_CATALOG = `language plpgsql stable ${BY_INDEX} set enable_hashjoin = 
  *   ended.
  * - `references_to` returns fragments of SQL that find the rows which refer to a key. The actions c, n and d are CASCADE, SET
  *   NULL and SET DEFAULT.
- * - The SQLSTATE MD010 is raised and caught only to undo an insert.
+ * - MD010 undoes a trial insert. Under REPEATABLE READ, the snapshot can hide a new tombstone from a SELECT, but inserting the
+ *   same one then fails with 40001. If the insert succeeds, there is none, and raising and catching MD010 takes it back.
  */
 export const TOMBSTONE_SQL = `
 create table if not exists meridian.tombstone (relation text collate "C", key jsonb, primary key (relation, key));

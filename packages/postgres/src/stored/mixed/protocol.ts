@@ -21,13 +21,20 @@ export const MIXED = {
   /** A setting of the login: a proxy passes this session's requests on. */
   relayed: 'meridian.relayed',
   /**
-   * A setting in a transaction that has written global rows, and is replayed in another database. Its value comes from
-   * {@link MIXED.replayValueSql}, and has the ids and times that the first attempt has generated, so that the replay reuses them.
+   * A setting by which the proxy asks a database to accept a replay's global writes tentatively, and not to refuse them.
+   * Example: a transaction inserts a user at the home, and then an order of a tenant in eu-west, so it is replayed in eu-west.
+   * The value is the result of {@link MIXED.replayValueSql}, or {@link MIXED.mayStay}.
    */
   replayed: 'meridian.replayed',
-  /** Another value of that setting: the home could not repeat the transaction, so its global writes are tentative if possible. */
+  /**
+   * The value for a transaction that is replayed where it is, because the home could not repeat it. For example, it has read a
+   * tenant of which the home has no replica, and then updates a user. Its global writes are tentative if possible.
+   */
   mayStay: 's',
-  /** A query that returns NULL unless the transaction has written only global rows, and could do so tentatively. */
+  /**
+   * Returns the ids and times that defaults have generated so far. A replay reuses them, because the application may have seen
+   * them. NULL forbids the replay: the transaction has also written a tenant, or could not write its global rows tentatively.
+   */
   replayValueSql: 'select meridian.replay_value()',
   /**
    * The SQLSTATE of a notice with a part of a request. The last part has the transaction's id as its column name, and as its
@@ -85,9 +92,9 @@ export const CLAIM_CHANGES = `'$.changes[*] ? (@.schema == "meridian" && @.table
 /** SQL: the document of a request changes nothing but claims. */
 export const HAS_ONLY_CLAIMS = `jsonb_path_query_array(document, ${CLAIM_CHANGES}) = document -> 'changes'`
 /**
- * SQL: all changes of this request are claims that name the tenants that have written the value (`writers`). The home accepts
- * such a change even if the origin's replica of the claim was outdated. So the commit need not wait until the origin has
- * replicated it.
+ * SQL: all changes of this request are claims that name the tenants that have written the value (`writers`). A commit normally
+ * waits until the origin has replicated its changes, because a next request from outdated rows would fail in step 3. The home
+ * merges these claims even if the origin's replica was outdated, so they need no such wait.
  */
 export const IS_MERGED = `not jsonb_path_exists(document, '$.changes[*] ? (!exists(@.writers))')`
 

@@ -85,7 +85,7 @@ end $$;
 
 /**
  * SQL for a table's column list in a publication. It is NULL unless `meridian.hidden` lists a column of the table. A schema
- * change lists a new column there to keep it out of replication for a while.
+ * change lists a new column there until all regions have it, because a subscriber without the column could not apply the rows.
  */
 export const columnListSql = (relation: string): string => `(
   select coalesce('(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where h.number is null) || ')', '')

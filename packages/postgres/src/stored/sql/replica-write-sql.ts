@@ -13,15 +13,18 @@ import { ALLOWS_DDL } from '../setting-values.ts'
  * The fence for writers with `session_replication_role = replica`, for which its ordinary triggers do not fire. Without it, a
  * bulk load or a user's subscription would go on writing to a tenant that has moved away, and the owner would never get the rows.
  *
- * The guard calls it for each row that no stream of Meridian has brought. Two writers pass, because they maintain copies: the
- * agent's role, and a session with `meridian.ddl = on`, which all of Meridian's own connections have. So does a migration.
+ * The guard calls it for each row that no stream of Meridian has brought. Three writers may write any tenant:
+ *
+ * - the agent's role, because it maintains this database's replicas of other regions' tenants;
+ * - a session with `meridian.ddl = on`, as all of Meridian's own connections are, for the same reason;
+ * - a migration, because it makes the same change in every database.
  *
  * `admit_replica` does this:
  *
  * 1. It finds out once whether the session is the worker of a user's subscription, and keeps that in `meridian.subscriber`.
- * 2. From PostgreSQL 16 on (`SKIPS_ORIGINS`), streams do not pass on what such a worker writes. So `refuse_origin` raises an
- *    error there if any stream reads this database. If none does, no standby could take over, and the worker can do
- *    without the check at the commit.
+ * 2. From PostgreSQL 16 on (`SKIPS_ORIGINS`), streams have `origin = none`, so such a worker's rows would reach no other region.
+ *    `refuse_origin` therefore fails if any stream reads this database. Otherwise the worker goes on, but skips the check at the
+ *    commit (step 4), whose trigger it may be unable to defer. That is safe, because without a stream no standby can take over.
  * 3. `note_replica_write(0)` asks the agent to add the missing claims. 0 stands for all tables.
  * 4. `meridian.admit` is the fence's check of the tenant. It returns true if the transaction needs one more check at its commit,
  *    in which `at_commit` makes sure that the database still may write.

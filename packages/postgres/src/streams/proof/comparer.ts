@@ -41,9 +41,12 @@ const POLL_EVERY_MS = 500
 const BEHIND_MS_MAX = 5_000
 /** A transfer that has not polled for this long counts as ended. */
 const UNPOLLED_MS_MAX = 15_000
-/** After this time a transfer goes on although this database is not ready. Its standbys must then copy the rows again. */
+/**
+ * A transfer waits until the owner and the other standbys have subscribed to this database, so that they can follow it afterwards
+ * (`isReady`). After this time it goes on without that, and they must copy the rows again.
+ */
 const UNREADY_MS_MAX = 60_000
-/** After a background comparison, the next one waits this many times as long as it took. */
+/** To limit the load on both databases, a background pass is followed by a rest of this many times its duration. */
 const REST_FACTOR = 20
 /** How many passes for transfers may run at once. */
 const RUNNING_MAX = 2
@@ -140,11 +143,11 @@ export class Comparer {
   /** The requests of transfers, by shard id. */
   readonly #requests = new Map<string, TransferRequest>()
   readonly #passes = new Set<Pass>()
-  /** By stream, since when its copies have been waiting for a background pass. */
+  /** By stream, since when a background pass has been due. `idleMs` counts from then. */
   readonly #dueMs = new Map<string, number>()
-  /** No background pass starts before this time. */
+  /** The end of the rest. After a background pass that took 3 s, the next one waits 60 s. */
   #restsUntilMs = -Infinity
-  /** The end of the shorter rest that holds for copies in doubt. It lasts as long as the last background pass took. */
+  /** The end of the shorter rest for copies in doubt, which is as long as the pass: 3 s in that example. */
   #urgentFromMs = -Infinity
 
   constructor(options: ComparerOptions) {
@@ -154,12 +157,15 @@ export class Comparer {
 
   /**
    * Adds the state of the comparison to `position`, the standby's progress report for a transfer. The first call starts the
-   * comparison. The transfer waits at `due`, waits without a time limit at `running`, goes on at `passed`, and aborts at
-   * `different`.
+   * comparison. The states are:
+   *
+   * - `due`: nothing is being compared yet. The transfer waits, but may time out.
+   * - `running`: a pass runs, or the rows are equal and only `isReady` is missing. The transfer waits without a time limit.
+   * - `passed`: the transfer goes on.
+   * - `different`: the transfer aborts.
    *
    * @param operation the id of the transfer
-   * @param isReady whether this database is ready to own the range. While it is not, the transfer is kept waiting, for a limited
-   *   time.
+   * @param isReady whether the owner and the other standbys could follow this database without copying the rows again
    */
   forTransfer(position: ShardPosition, keys: KeyRange, operation: string, isReady: () => boolean): ShardPosition {
     const {
@@ -178,7 +184,8 @@ export class Comparer {
       )
     )
       return { ...position, comparison: 'due' }
-    // The owner was restored from a backup, and this copy has writes that it lacks. The rows must differ, and no more will come.
+    // The owner was restored from a backup, and this copy has writes that it lacks. A comparison would fail, and block the very
+    // transfer that saves those writes. That owner refuses writes, so there is no lag to wait for either.
     if (isAheadOf(state, first, peers.get(first.source)?.state))
       return { ...position, comparison: 'passed', behindMs: 0 }
     const worker = workerOf(state, first.stream)
