@@ -161,19 +161,20 @@ function onRefusal(
   isForClient: boolean,
 ): Buffer | undefined {
   const { upstream, recorder, destinations } = session
-  // The error names the refused row's tenant: as `second` if the transaction has written another tenant before, else as
-  // `tenant`. Only in the latter case can the transaction leave. `replayValue` is set if it has written nothing but global rows
-  // so far. A key is an encoded tenant, and `upstream.key` is the one by which the session is routed.
+  // A transaction that has written another tenant must stay at that tenant's owner. The error then names the refused row's tenant
+  // as `second`, and otherwise as `tenant`. With `tenant`, the transaction may follow the row in three cases: the row is global,
+  // the transaction has written only global rows (`replayValue`), or the client has named no tenant that would keep it here.
   const mayChangeDatabase =
     tenant !== undefined && (isGlobal || replayValue !== undefined || session.tenancy.current === undefined)
-  // `replayValue` has the ids that the database has generated for the global rows, which the replay must use again.
+  // The replay must write those global rows with the same generated ids, so the database has encoded them in `replayValue`.
   if (replayValue !== undefined) session.transaction.globalWrite.noteReplayValue(replayValue)
   const refusedTenant = tenant ?? second
+  // A key is an encoded tenant, and `upstream.key` is the one by which the session is routed.
   const key = refusedTenant === undefined ? undefined : destinations.keyOf(refusedTenant)
   // True if the session is in its proper database, the row belongs in another, and neither tenant is paused for a move.
   const isOwnedElsewhere = key !== undefined && upstream.isOwnedElsewhere(key)
-  // If the routes do not explain the refusal, they may be stale. New transactions then wait until the fence is seen open
-  // again.
+  // A refusal is expected if the row belongs elsewhere, or if the transaction can follow it to another key. Any other may mean
+  // that the fence has closed without the proxy's knowledge. So new transactions wait until it is seen open again (`doubt`).
   if (!isOwnedElsewhere && (!mayChangeDatabase || key === upstream.key)) upstream.doubt()
   // The error has revealed the row's tenant, which may save the router a query for it.
   if (mayChangeDatabase && !isGlobal) session.router.refused(tenant)

@@ -67,8 +67,8 @@ export class EarlyReceipt {
     // unless it has written a global table.
     const needsNothing = server.address === destinations.reading.address && transaction.globalWrite.table === undefined
     // In the phase `ahead`, a whole batch went to a tenant's new owner at once, so its statements were not read one by one.
-    // In both cases the prediction is skipped, except for a Parse, whose statement a later batch may run. Otherwise the
-    // question may follow a committing message only if that has arrived in full.
+    // In both cases the prediction is skipped, except for a Parse, whose statement a later batch may run.
+    // A committing message must have arrived in full, or the question would be sent in the middle of its bytes.
     if (reader.type !== CLIENT.parse && (needsNothing || phase.name === 'ahead')) {
       this.#blocks.skip()
       this.#commits = false

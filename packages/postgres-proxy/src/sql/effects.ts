@@ -97,13 +97,17 @@ export function sqlEffects(
   const mergeKeyEffect = (key: KeyEffect | undefined): void => {
     if (key === undefined) return
     const before = effects.key
-    // The whole text goes to one database, so only an assignment in its first transaction can choose that. After a statement
-    // that uses rows, the assignment must also be local to the transaction.
+    // The whole text goes to one database, so only an assignment in its first transaction can choose that. SET LOCAL names the
+    // tenant of that whole transaction, wherever it stands. A SET for the session must not take earlier statements along: in
+    // `TABLE notes; SET meridian.key = 1`, the read still belongs to the former tenant.
     const isRoutable =
       key.kind === 'assignments' && !hasEndedTransaction && (!hasUsedRows || key.assignments.every(isForTransaction))
-    // A refusal is final. Routable assignments accumulate, and a reset counts unless it is mixed with assignments. In any
-    // other case the proxy asks the database for the tenant afterwards (`maySetKey`). That cannot work for a comment, which
-    // sets nothing.
+    // The branches, in order:
+    // 1. One refused statement refuses the whole text.
+    // 2. Routable assignments are collected, because only the Bind may show their names and values.
+    // 3. The first routable assignment or reset becomes the text's effect. A second reset changes nothing.
+    // 4. A comment that cannot choose the database is refused: it sets nothing, so the database could not report its tenant.
+    // 5. In any other case, such as `RESET ALL; SET meridian.key = 1`, the proxy asks the database for the tenant afterwards.
     if (before?.kind === 'refused' || key.kind === 'refused') effects.key = REFUSED
     else if (isRoutable && before?.kind === 'assignments')
       effects.key = { kind: key.kind, assignments: [...before.assignments, ...key.assignments].slice(0, SETTINGS_MAX) }

@@ -32,6 +32,8 @@ import type { Circumstances, Outcome, Placement } from './trial.ts'
  * - `owner-at-home`: the same in a session with a tenant, so the home must own that tenant.
  * - `tenant-with-home`: the transaction writes or locks both a tenant and global rows, so the home must own that tenant.
  * - `mixed-write`: the same, but the transaction writes the global rows. The home counts such transactions for each tenant.
+ *
+ * The last two concern whole transactions, so `transaction-needs.ts` finds them, and not this file.
  */
 export type Need =
   | 'one-owner'
@@ -52,7 +54,8 @@ export interface Needed {
    * Which database must meet the need `complete-copy` or `row-in-copy`. By default it is the session's database.
    *
    * - `forwarded`: any owner with a copy of all tenants, because the proxy can forward the statement there.
-   * - `owner`: also the owner of the tenant that the transaction writes or locks.
+   * - `owner`: the session's database, and also the owner of the tenant that the transaction writes or locks. The statement runs
+   *   at that owner, and cannot be forwarded from there.
    * - `probed`: none, as long as the statement's rows have one owner, because the proxy can ask all owners for them.
    */
   readonly route?: 'forwarded' | 'owner' | 'probed' | undefined
@@ -149,12 +152,16 @@ function needOfRows(
   if (mayWriteSeveralTenants(analysis))
     return { need: 'rows-of-one-owner', why, route: isProbed() ? 'probed' : undefined }
 
-  // The session's database lacks some tenants. The statement's tenant is owned there in the first trial, and elsewhere in the
-  // second. `needsOthers` means that the statement ran, but had to be forwarded, or other databases had to be asked for its rows.
+  // In both trials only the other database has all tenants. The statement's tenant is in the session's database in the first, and
+  // in the other one in the second. `needsOthers` means that the statement ran, but had to be forwarded, or other databases had
+  // to be asked for its rows. A statement that misses rows even at its own tenant's owner needs a complete copy.
   const ofLocalTenant = tryIn({ ...SPLIT, complete: ['other'] })
   const ofRestrictedTenant = tryIn({ ...MOVED, complete: ['other'] })
   if (ofLocalTenant.isRefused || ofLocalTenant.needsOthers === true) {
-    // `targetPins` name the tenants that the statement writes or locks, if only its reads are open. It then runs at their owner.
+    // Now find which database needs that copy (`Needed.route`). If the second trial is refused, a copy elsewhere does not help,
+    // so it is the session's database. Otherwise the first trial decides. A plain read of all tenants ran there, by being
+    // `forwarded`. An UPDATE of one tenant that reads all was refused, because it must stay at that tenant's `owner`.
+    // `targetPins` name the tenants of such a write. A session with a tenant is at their owner, whatever the second trial says.
     const runsAtOwner = !ofRestrictedTenant.isRefused || (hasTenant && analysis.targetPins !== undefined)
     const route = !runsAtOwner ? undefined : ofLocalTenant.isRefused ? 'owner' : 'forwarded'
     return { need: 'complete-copy', why, route: isProbed() ? 'probed' : route }

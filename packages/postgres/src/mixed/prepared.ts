@@ -49,13 +49,13 @@ export function parseGid(gid: string): Gid {
 }
 
 /**
- * Run this before {@link endPrepared}, which then waits for synchronous standbys inside the region, but not for another region.
- * `meridian.durable()` returns the fitting value: `local` in synchronous mode, in which the standby is another region, else
- * `on`.
+ * Run this before {@link endPrepared}, so that it does not wait for a synchronous standby in another region. That wait could last
+ * for ever, because the prepared transaction keeps its locks meanwhile: a home that was failed over gets no confirmation from the
+ * other region, and cannot leave synchronous mode before these locks are gone.
  *
- * The prepared transaction would keep its locks during that wait. A home that was failed over gets no confirmation from the
- * other region, and cannot leave synchronous mode before these locks are gone. Skipping the wait is safe: in that mode only
- * claims (rows that reserve unique values) are prepared, and a new home fetches the lost ones from the other databases.
+ * So `meridian.durable()` returns `local` in synchronous mode, in which the standby is another region. That is safe, because only
+ * claims (rows that reserve unique values) are prepared in that mode, and a new home fetches lost ones from the other databases.
+ * Otherwise it returns `on`, which still waits for synchronous standbys inside the region.
  */
 export const WAIT_INSIDE_REGION = `select set_config('synchronous_commit', meridian.durable(), false)`
 

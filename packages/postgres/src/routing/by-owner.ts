@@ -56,6 +56,8 @@ export function routeByOwner(at: Situation): Route {
     return action === undefined || session.keepsToOwned ? run('no-tenant-rows') : atUnknownOwner(at, action)
   // This INSERT creates a tenant whose id the database generates. If another database owns that id, the fence refuses it.
   if (reach === 'insert' && pins.length === 0) return run('fence-decides')
+  // The session has promised to use only this database's tenants, so it needs no copy. The promise covers neither global rows,
+  // which belong to no tenant, nor a statement that only adds rows (`insert`), which still goes to the owner of those rows.
   if (session.keepsToOwned && reach !== 'insert' && !writes.has('global')) return run('owned-rows-only')
   if (at.owner === 'here') return run('owned-here')
   // The statement only inserts into tenant tables, and most likely for the session's tenant. The fence sees each row.
@@ -93,11 +95,13 @@ function routeToHome(at: Situation): Route | undefined {
   if (!(needsHome(analysis) || searchesGlobal || insertsGlobalRow) || database.isHome() === true) return undefined
   if (homeOnly !== undefined)
     return mayGo(at, 'home') ? goHome('needs-home') : refuse(refusal('cannot-go-home', { action: homeOnly }))
-  // A session with a tenant is not sent to the home for a lock. It may lock global rows only if its tenant is there.
+  // Only a lock at the home keeps the writers of a global row out. But a session with a tenant belongs at that tenant's owner,
+  // so it is not sent there: `per-database.ts` decides whether its lock is refused.
   if (locks.has('global') && !session.hasTenant)
     return mayGo(at, 'anywhere') ? goHome('locks-global-rows') : refuse(refusal('global-lock-after-write'))
-  // A transaction that has written global rows here does not leave for this reason. Nor does one that may have written a tenant
-  // in a database that lacks some: the home may lack that tenant too, and could then not repeat the write.
+  // Two kinds of transaction make their global writes here, and send them to the home only at the commit. One has begun to do so
+  // already. The other may have written a tenant in a database that lacks some tenants: the home may lack that tenant too, and
+  // could then not repeat the write.
   const writesGlobalHere = transaction.hasWrittenGlobal || (transaction.mayHaveWritten && database.state === 'absent')
   // An UPDATE or DELETE of global rows is normally rerouted when the fence refuses a row. A lagging copy may lack that row,
   // so the statement would silently change nothing. `isAtomic` means that the text is a single query or data change.
@@ -129,8 +133,9 @@ function routeRead(at: Situation): Route {
   const copy = copyFor(at)
   // Under REPEATABLE READ, a current copy is of no use if the snapshot was taken while it lagged (`hasOldSnapshot`).
   if (copy === 'current' && !transaction.hasOldSnapshot()) return onCopy(at)
-  // A copy must be newer than the session's last advisory lock (`isOlderThanLock`), and newer than a transaction that has come
-  // from a database without all tenants (`isForwarded`). A copy that follows all owners gets there in a moment.
+  // A healthy copy can be `late` for two sessions. One has just got an advisory lock, and must see what the last holder wrote
+  // (`isOlderThanLock`). The other has come from a database without all tenants, and must still see the latest commits of its
+  // own region (`isForwarded`). A copy that follows all owners has those in a moment, so the statement waits for it.
   const isCatchingUp =
     copy === 'late' && (transaction.isForwarded || database.isOlderThanLock) && database.isFollowing()
   if (isCatchingUp && !statement.isOverdue()) return wait('copy')

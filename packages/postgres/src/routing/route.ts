@@ -89,6 +89,7 @@ function mayReadAtHome(analysis: StatementAnalysis, { transaction, database }: F
   // The proxy has replayed the transaction here, after a database refused its write (`wasRerouted`) or in advance
   // (`wasSentHome`).
   if (!(transaction.wasRerouted || transaction.wasSentHome) || database.isHome() !== true) return false
+  // The copy is allowed only for the sake of the global write: while the replay leads up to that write, and once it is made.
   if (!transaction.isReplaying && !transaction.hasWrittenGlobal) return false
   // Only the owner can write the tenant, serve reads such as of `xmin` (`ownerOnly`), or run code of unknown effect
   // (`unproven`).
@@ -108,16 +109,21 @@ function mayReadAtHome(analysis: StatementAnalysis, { transaction, database }: F
 function canTrustCatalog(analysis: StatementAnalysis, narrowed: StatementAnalysis | undefined, facts: Facts): boolean {
   const { database, statement, transaction } = facts
   if (database.state === undefined) return false
-  // Only the reading database, in which the proxy runs sessions without a tenant, makes statements wait for a fresh catalog.
+  // The proxy loads the catalog from the reading database, in which it runs sessions without a tenant, and `isCatalogFresh`
+  // compares it with that database alone. So a statement in another database does not wait for it.
   if (database.isCatalogFresh || !database.isReading || !areChecksOn(facts)) return true
-  // The text is no single query or data change, as BEGIN or SET is not, and uses no tenant table.
+  // A command such as BEGIN or SET need not wait. `isAtomic` would mean a single query or data change.
   if (!statement.isAtomic && analysis.reach === 'none') return true
   // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks rows. That is
   // ruled out once the database has shown the name to be a temporary table, so that `narrowed` is no longer `open`.
   return database.isCurrent() && (!analysis.hasUnknownName || transaction.hasFailed || narrowed?.reach !== 'open')
 }
 
-/** Whether this database can serve a statement whichever tenant its settings name. */
+/**
+ * Whether this database can serve a statement whichever tenant its settings name, so that they may change before its rows are
+ * fetched. A write never qualifies, because it needs its tenant's owner. A read is routed as if its owner were unknown, which
+ * proves something only if the proxy knows the settings that routing depends on, such as the isolation level.
+ */
 const runsForAnyTenant = (analysis: StatementAnalysis, facts: Facts): boolean =>
   facts.session.areSettingsKnown &&
   !analysis.writes.has('tenant') &&

@@ -128,9 +128,10 @@ export function frozen(
 }
 
 /**
- * Announces an ownership to a standby that has just copied it. If the ownership has a barrier, that gets the LSN of this mark,
- * which is equivalent because no row has changed in between. The WAL at the original LSN may be gone: the retention slot, which
- * keeps WAL for listing what a failover loses, did not wait for a standby that had no copy yet.
+ * Announces an ownership to a standby that has just copied it. If that standby takes over later, this database lists the lost
+ * writes by decoding its WAL from the standby's position. An old barrier would be a bad position: no WAL is kept for a standby
+ * that is still copying, so the WAL there may be gone. The barrier therefore gets the LSN of this mark, which stands for the same
+ * rows because none has changed since.
  */
 export function handedOver({ lsn, boot }: Moment, ownership: Ownership): OwnershipChange {
   const { position } = ownership
@@ -141,11 +142,13 @@ export function handedOver({ lsn, boot }: Moment, ownership: Ownership): Ownersh
 
 /** Merges the ownerships of one shard into one. Call it only when no other database needs their separate histories. */
 export function merged(at: Moment, assignment: Assignment, parts: readonly Ownership[]): OwnershipChange {
-  // The merged ownership begins at the latest start of its parts, with their lowest generation. `isMerged` records that some of
-  // its keys have commits before that start.
+  // After a failover, the new owner's position is compared with `since` to tell whether it lies within this ownership. That must
+  // hold for all keys, so `since` is the latest start of the parts. It gets their lowest generation, so that a later position
+  // counts whichever part it comes from. `isMerged` warns that some keys have commits before `since`.
   const latest = parts.map(({ since }) => since).reduce((a, b) => (a.n < b.n ? b : a))
   const generation = parts.reduce((least, { since }) => Math.min(least, since.generation), Infinity)
-  // For each former owner, keep the latest position and the highest generation of all parts.
+  // A failover also compares histories, to find writes of former owners that the new owner lacks. So each entry must cover what
+  // any part has from that owner: it gets the latest position and the highest generation.
   const history: Partial<Record<NodeId, Position>> = {}
   for (const had of parts.flatMap((part) => Object.values(part.history).flatMap((each) => each ?? []))) {
     const known = history[had.node] ?? had

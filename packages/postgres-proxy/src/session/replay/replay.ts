@@ -51,7 +51,8 @@ export const acceptsSetting = ({ sent }: Recording): boolean =>
   sent[0]?.[0] === CLIENT.query || (sent.find(([type]) => endsBatch(type))?.[0] ?? CLIENT.sync) === CLIENT.sync
 
 /**
- * Puts a statement before the transaction that changes a setting until its end, if the recording accepts one.
+ * Puts a statement before the transaction that changes a setting until its end, if the recording accepts one. The proxy uses
+ * such settings to tell the database's triggers about a replay, for example which generated ids to use again.
  *
  * `SET LOCAL` takes no snapshot, so `BEGIN` can still choose the isolation level. But in the extended protocol, PostgreSQL
  * logs the warning that it "can only be used in transaction blocks". `set_config` logs nothing.
@@ -155,7 +156,10 @@ export class Replay {
   isBlock = false
   /** The recording consists of a BEGIN that the proxy has answered in place of a database. */
   isOnlyBegin = false
-  /** The client has no response yet. The expected responses belong to the proxy's own setting. */
+  /**
+   * An error may go to the client, and does not count as a difference. That is so if the client has no response yet, and the
+   * expected ones belong to the proxy's own setting. It is also so once {@link letFail} has agreed to cancel a Query.
+   */
   isUnseen = false
   /** The error with which the proxy has refused a statement of the replay. */
   refusal: SqlError | undefined
@@ -221,8 +225,10 @@ export class Replay {
   }
 
   /**
-   * Called when a cancel request would fail the next message. Returns false if the client already has that message's whole
-   * response. Otherwise the message's error will go to the client. All earlier messages must be answered.
+   * Whether the proxy may fail the next message for a cancel request of the client. It must not fail one that the client has
+   * already seen succeed, so normally the replay has to catch up first. The exception is a Query whose ReadyForQuery the client
+   * still awaits: a Query fails as a whole, so the error can take the place of the responses that are still expected.
+   * All earlier messages must be answered.
    */
   letFail(type: number): boolean {
     if (this.hasCaughtUp) return true

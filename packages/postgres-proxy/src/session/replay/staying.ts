@@ -33,12 +33,13 @@ export function shouldStay(session: SessionContext, sent: readonly Buffer[], isR
   const current = isRefused || watch.statement === undefined ? [] : [watch.statement]
   const statements = [...statementsRunBy(session, sent), ...current]
   const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.analysis ?? [])
-  // A session without a tenant (`upstream.key`) may have read any tenant, so for it the home needs a copy of all (`holdsAll`).
-  // That is checked only after a refusal. For a session with a tenant, a copy of that tenant is enough.
+  // The home must be able to repeat the transaction's reads. For a session with a tenant (`upstream.key`), a copy of that tenant
+  // is enough. One without may have read any tenant, so the home needs a copy of all (`holdsAll`). That keeps it here only after
+  // a refusal. Before one, routing has chosen the home itself, as for an UPDATE that could miss a row in a lagging replica.
   const homeLacksRows =
     upstream.key === undefined
       ? isRefused && destinations.owners.some(({ address, holdsAll }) => address === home.clientAddress && !holdsAll)
       : !destinations.hasCopyAt(upstream.key, home.clientAddress)
-  // `rewinds` marks a text with ROLLBACK TO.
+  // A replay would also repeat a tenant's write that ROLLBACK TO (`rewinds`) has undone, and the home would refuse that write.
   return staysForGlobalWrite(analyses, { rewinds: statements.some(({ shape }) => shape.rewinds), homeLacksRows })
 }

@@ -78,21 +78,24 @@ const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format($
  * 4. It stores a doubt in the field `unproven` of this database's rows of `meridian.copy`, and returns it. The mark of the same
  *    transaction carries it to the databases that replicate from this one.
  *
- * A table's state has a digest of its columns, the labels of its enums, and for the table and each partition (`PARTS`), its file,
- * its tablespace and a digest of Meridian's triggers. `TRIGGER_VERSION` is a trigger's `xmin`, unless Meridian itself has altered
- * it. `too_early` is the trigger that refuses writes to a new column during a schema change.
+ * `table_states` records what a manual change would alter: a table's columns and enum labels, and for the table and each
+ * partition (`PARTS`), its file, its tablespace and Meridian's triggers. A trigger counts by its `xmin`, so that even disabling
+ * and enabling it shows. `TRIGGER_VERSION` keeps the old value if Meridian itself has altered the trigger.
  *
- * Manual changes of Meridian's publications count too. `found_as` is a publication's present fingerprint. In `meridian.stamp`,
- * `own` is the one that Meridian left, and `other` the last one that somebody else left. So the CASE changes only with a manual
- * change.
+ * Its last row is for the publications, which Meridian alters too. So that only manual changes show, a publication that is as
+ * Meridian left it (`own`) keeps the state of the last manual change (`other`). Any other has its fingerprint (`found_as`).
  *
- * In `change_of`, `horizon` is the age of the oldest transaction at the last check. A row with a greater age proves that the
- * table was not rewritten. A negative `reltuples` means that no command has counted the rows, as after TRUNCATE. A new partition
- * whose columns were written by the same command as its system column `ctid` (`attnum` -1) was created as a partition, not
- * attached.
+ * `change_of` must tell three harmless commands from dangerous ones that look alike:
  *
- * `doubt` also marks copies without a stream: those that no longer change (`sealed`), and those of this owner (`leading`) whose
- * writes have stopped, as for a move (they have a `barrier`). `since` is the version of the copies at which the doubt arose.
+ * - VACUUM FULL gives a table a new file, as a rewrite does, but keeps each row's `xmin`. So one row that is older than the last
+ *   check (`horizon`) rules a rewrite out.
+ * - VACUUM FULL of an empty table leaves an empty new file, as TRUNCATE does. But only TRUNCATE makes `reltuples` negative.
+ * - CREATE TABLE ... PARTITION OF adds a partition, as ATTACH does, but brings no rows that were never replicated. It shows in
+ *   that one command has written the partition's columns and its system column `ctid` (`attnum` -1).
+ *
+ * `doubt` also marks copies without a stream, because an owner may continue from their rows: those that no longer change
+ * (`sealed`), and this owner's own (`leading`) if its writes have stopped at a `barrier`, as for a move. Each doubt gets a new
+ * `since`, so that a comparison that was already running cannot clear it.
  *
  * `SEQUENCE_SQL` and `PULSE_SQL` are separate scripts. They track the application's sequences, and compute digests for other
  * checks.
