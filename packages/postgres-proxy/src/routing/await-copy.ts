@@ -17,9 +17,12 @@ import type { RoutedSession } from './routed-session.ts'
 const FIRST_POLLS_EVERY_MS = 4
 
 /**
- * Whether a poll has found the commit of time `atMs` in the copy. Either the heartbeats prove it (`currentAtMs`), or the last
- * poll has found the copy complete, and past the commit's receipt. The last argument is that receipt: the writer's node name and
- * LSN.
+ * Whether the copy has a commit that the owner had made by the time `atMs`. The last argument is its receipt. For example, there
+ * are two proofs for a commit of 12:00:00 with the receipt "LSN 900 of us-east":
+ *
+ * - The heartbeats show that the copy has all commits up to 12:00:00 or later (`currentAtMs`).
+ * - The copy has applied us-east up to LSN 900 or further. That counts only if the last poll (`polledAtMs`) is also the last one
+ *   that found the copy complete (`completeAtMs`), because an incomplete copy may lack the commit's tenant.
  */
 const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean =>
   view.currentAtMs >= atMs || (view.completeAtMs >= view.polledAtMs && (view.receipts[node] ?? 0) >= Number(lsn))
@@ -54,15 +57,17 @@ export async function awaitCopy(
     const { copy } = destinations.watch(destinations.reading.address ?? session.server.address, upstream.options.login)
     const { view } = copy
     if (view !== undefined && view.polledAtMs >= atMs) {
-      // `isOn`: the proxy's checks of reads are enabled. `isUnread`: no proxy relies on this copy now, and any that starts to
-      // will see this commit. But a session that allows older rows may still read a complete copy, so it goes on waiting.
+      // With the proxy's checks of reads switched off (`isOn`), there is no promise to keep. `isUnread` means that the copy is
+      // too old for ordinary readers, and that the database admits none until it has this commit, so nobody can miss it. But a
+      // session that allows older rows may still read a complete copy, so it goes on waiting.
       if (!view.isOn || hasCommit(view, atMs, receipt ?? [])) return true
       if (view.isUnread && !(allowsOld && view.state === 'complete')) return false
     }
     const nowMs = systemClock.nowMs()
     const leftMs = endMs - nowMs
     if (leftMs <= 0) return false
-    // A poll has missed the commit, which is so recent that it is probably being applied right now.
+    // A poll has missed a commit that is probably being applied right now, so the next poll comes after a shorter interval.
+    // `copy.next` polls if no poll was sent since its second argument, and waits for a result for at most its third.
     const hasJustMissed = receipt !== undefined && (view?.polledAtMs ?? 0) >= atMs && nowMs - atMs < COPY_EVERY_MS
     // A copy that is not complete needs no receipt, which may cost a round trip.
     if (askReceipt !== undefined && receipt === undefined && view?.isOn === true && view.state === 'complete')

@@ -48,7 +48,11 @@ export function completeCopyFor(session: RoutedSession, sinceMs: number): Comple
   }
 }
 
-/** Whether the owner of `key` is this complete copy, and will have the latest commits in a moment. */
+/**
+ * Whether a REPEATABLE READ transaction should wait a moment before it goes to the owner of `key`. That is so if this owner is
+ * also the complete copy, and is about to get the latest commits. A snapshot taken there too early could not serve a later read
+ * of all tenants.
+ */
 export function isCatchingUp(
   { destinations }: RoutedSession,
   copy: CompleteCopy | undefined,
@@ -64,9 +68,9 @@ export function awaitCommits({ destinations, upstream }: RoutedSession, address:
   const until = (signal: AbortSignal): Promise<void> => {
     const { login } = upstream.options
     const { copy } = destinations.watch(address, login)
-    // Receipts are LSNs that the owners send on request. They prove the copy current sooner than the periodic heartbeats do. They
-    // are not used for the reading database, where sessions without a tenant run, because the commits that wait for that copy
-    // judge its age only by the heartbeats.
+    // A receipt is an LSN that an owner sends on request. It proves the copy current sooner than the periodic heartbeats do.
+    // The reading database, where sessions without a tenant run, must do without. Writers elsewhere stop waiting for its copy
+    // once the heartbeats show it too old to be read. If receipts kept it readable, a client could miss its own write there.
     if (address !== destinations.reading.address && hasCopyLease(copy.view))
       destinations.receipts.request(address, sinceMs, login)
     return copy.next('reader', sinceMs, COPY_EVERY_MS, signal)

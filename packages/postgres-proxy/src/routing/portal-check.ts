@@ -60,8 +60,9 @@ export function recheckPortals(router: RouterView, due: Reliance[] | 'unknowable
 }
 
 /**
- * Records, for later checks, the cursor or portal that a statement opens, and whether the statement may change settings. The
- * last argument is undefined if routing has not checked which rows the statement uses. It then counts as a change of settings.
+ * Called for each statement that goes to the database. Records what `recheckPortals` needs later: the cursor or portal that the
+ * statement opens, and whether it may change settings. The last argument is missing if the router has not checked the statement.
+ * Nothing then rules out a change of settings, so one is assumed, and open cursors are checked again.
  */
 export function notePortals(
   transaction: RouterView['transaction'],
@@ -71,7 +72,7 @@ export function notePortals(
   // `reliesOnSettings` is set if only the present values of settings let the statement run here. It is the analysis under those
   // values.
   const narrowed = analyzed && route?.reliesOnSettings && { ...analyzed, analysis: route.reliesOnSettings }
-  // `openPortals` creates the transaction's record, which is needed only from the first portal or such statement on.
+  // Most transactions need no record. `openPortals` creates it at the first Bind, or the first statement that relies on settings.
   const portals = (narrowed ?? portal) === undefined ? transaction.portals : transaction.openPortals()
   // ROLLBACK TO may restore earlier values of settings.
   if (shape.rewinds) portals?.noteChange()

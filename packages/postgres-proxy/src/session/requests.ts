@@ -9,7 +9,7 @@
 // - The prelude buffers messages until the tenant is known. A plain BEGIN may be answered by the proxy for the same reason.
 // - The permit is a transaction's right to use its database, which lasts while that database owns the tenant.
 // - The fence is a database's check of tenant ownership. When it refuses a write, the transaction is replayed: rolled back, and
-//   run again in the database that owns the tenant.
+//   run again in the database that owns the tenant. `isRepeated` is true for a message that a replay sends a second time.
 // - A boundary is a statement after which the route must be checked although the database is not idle, such as COMMIT AND
 //   CHAIN.
 
@@ -169,7 +169,8 @@ function whilePassing(session: SessionContext): boolean {
     // which does not happen for buffered messages.
     const mayBeMissing = reader.type === CLIENT.describe && session.upstream.missing.size > 0
     if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing && refusal === undefined) return prelude.add(reader)
-    // Whether the batch may wait at the new owner if its tenant is moving. That is ruled out while it uses advisory locks.
+    // If its tenant is moving, the batch may wait at the new owner. It is not judged again there, which a session with advisory
+    // locks needs: its reads must first wait until that database has the commits of the lock's previous holder.
     const mayGoAhead = refusal === undefined && !session.locks.held.isInUse && session.router.mayGoAhead
     if (!mayBegin(session, meaning, mayGoAhead)) return session.block()
     if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
@@ -178,8 +179,9 @@ function whilePassing(session: SessionContext): boolean {
   // 5. Send. The prelude is sent inside a batch too: an error can show that the previous batch has not ended.
   if (!prelude.isEmpty) session.sendPrelude()
   const scope = scopeOrFailure instanceof SqlError ? undefined : scopeOrFailure
-  // Record the setting's new value only now, because the database had the former one until this message. A refused SET is
-  // recorded too, so that the proxy sees a change when it asks for the tenant after ROLLBACK TO.
+  // Record the setting's new value only now, because the database had the former one until this message. A refused SET may have
+  // changed the route too, so it is recorded as well. After ROLLBACK TO, the proxy then finds that the database has another
+  // value than the recorded one, and corrects the route.
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
   const isCall = reader.type === CLIENT.functionCall
   const isRepetition = isRepeated(session)
@@ -205,10 +207,9 @@ function mayFollow(session: SessionContext): boolean {
   if (session.transaction.globalWrite.hasRequest) return session.isAnswered()
   // A ROLLBACK TO would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return session.isAnswered()
-  // The rest concerns a new batch that may begin another transaction. It does not if a block was begun, and nothing has ended
-  // it.
+  // The rest concerns only a batch that may begin a new transaction. One that continues an open transaction block may go.
   if (exchange.isInBatch || !mayBeNext(session)) return true
-  // In a replay, the proxy's own setting may stand before the BEGIN.
+  // A replay may send a SET of the proxy before the client's BEGIN, which then need not wait for that SET's response.
   const isBlock = boundaries.hasBegin || (phase.name === 'replaying' && phase.replay.isBlock)
   if (isBlock && !boundaries.hasEnding) return true
   // The response to a commit can be held back, for replication or to release advisory locks, only while nothing follows it. And
@@ -226,7 +227,8 @@ function followReportedTenant(session: SessionContext): SqlError | 'waits' | und
   if (session.transaction.reportedTenant === undefined) return undefined
   const outcome = nameTenant(session, session.transaction.reportedTenant)
   session.tenancy.noteFollowed(session.transaction.reportedTenant)
-  // The tenant is kept for another try only if nothing has happened yet. The phase `aside` shows that the replay has begun.
+  // If the message only waits for earlier responses, keep the reported tenant for the next call. Otherwise it is dealt with:
+  // the route has changed, the change has failed, or a replay at the tenant's owner has begun (the phase is then `aside`).
   if (outcome !== 'waits' || session.phase.name === 'aside') session.transaction.dropReportedTenant()
   // Only a Query, Parse, Bind or Execute can be refused. For any other message, the error ends the session.
   if (outcome instanceof SqlError && !canStandIn(type)) throw outcome
@@ -428,8 +430,9 @@ function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boole
   const isReplayed =
     phase.name === 'replaying' &&
     (!session.transaction.hasSent || (phase.replay.isBlock && !session.transaction.boundaries.hasEnding))
-  // The previous transaction had a key of its own (`isDiverted`). If this batch begins the next one, it may belong in another
-  // database, unless it names a tenant for itself too. `isSettled` below means that the present database serves the key now.
+  // The previous transaction had a key of its own (`isDiverted`), so a batch that begins the next one may belong in another
+  // database. If the batch names a tenant for itself, the route has followed that already. That does not suffice if the proxy
+  // had led the previous transaction away unasked (`isVisiting`). `isSettled` means that the present database serves the key.
   const mayLeave =
     tenancy.isDiverted && !isReplayed && mayBeNext(session) && (tenancy.isVisiting || !namesTenant(session, meaning))
   // After a RESET of the tenant, a rollback of its SET, or a change that the proxy could not read (`isUnsure`), the route is

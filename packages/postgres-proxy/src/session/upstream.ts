@@ -377,8 +377,8 @@ export class Upstream {
     fence: FenceWatch,
     key: Key,
   ): Promise<boolean> {
-    // This is only for a session whose tenant is moving (not one that has changed its tenant), and only if the fence can be
-    // polled.
+    // Sending ahead shortens the pause of a tenant's move, so it is not for a session that has only changed its tenant
+    // (`mayReturn`). The fence must be readable, because the response will wait for a read lease, which only a poll can get.
     if (ahead === undefined || mayReturn || this.isSettled || fence.failure !== undefined) return false
     if (this.server.hasBackgroundRequest) return false
     const { destinations, holdMs } = this.#options

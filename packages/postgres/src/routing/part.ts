@@ -4,9 +4,10 @@
 // the read.
 //
 // A tenant's owner is the one database that may write it. Other databases may have a replicated copy, which lags. The home is the
-// database that owns the global tables. A transaction changes its database by a replay: the proxy rolls it back, and sends its
-// statements again. To forward it is to replay it at a database with a copy of all tenants. The checks are the proxy's rules
-// against reading an incomplete or old copy, and can be switched off.
+// database that owns the global tables. A transaction that has begun changes its database by a replay: the proxy rolls it back,
+// and sends its statements again. To forward a statement is to run it in a database with a copy of all tenants, which needs a
+// replay only if its transaction has begun. The checks are the proxy's rules against reading an incomplete or old copy, and can
+// be switched off.
 //
 // Finding the owner can cost queries. This code runs none itself: it returns a route of the kind `ask`, and the proxy fetches the
 // fact and calls again. Each fact is asked for only if the route depends on it, in this order:
@@ -170,8 +171,8 @@ function shouldAskOwners(at: Situation, outcome: Route): boolean {
   const { session, transaction, database } = at.facts
   // Other owners cannot tell what they had when the transaction took its snapshot.
   if (copyFor(at) !== 'absent' || (session.keepsSnapshot && transaction.isOpen) || !database.hasOwners()) return false
-  // A plain read is simply forwarded. Asking the owners pays if the alternative is a refusal, or if a write is involved: a
-  // forwarded write would still have to go on to its owner, and an earlier write would have to be replayed.
+  // Asking the owners costs a round trip, so a plain read is simply forwarded. It pays if the alternative is a refusal, or if the
+  // statement or its transaction writes: the copy to which it would be forwarded need not own the written rows.
   return outcome.kind === 'refuse' || at.analysis.writes.size > 0 || (transaction.isOpen && transaction.hasWritten)
 }
 
@@ -233,11 +234,13 @@ function mayLeaveOut({ analysis, facts }: Situation): boolean {
   // A transaction that has written a tenant is never replayed elsewhere. Global rows can be written again in any database.
   const mustStay = transaction.hasWritten && !transaction.hasWrittenOnlyGlobal
   if (!transaction.isOpen || transaction.hasFailed || mustStay || !areChecksOn(facts)) return false
-  // `isAtomic`: the text is a single query or data change.
+  // A read can be skipped only under READ COMMITTED, where no later statement shares its snapshot, and only if it is the whole
+  // text (`isAtomic`), because a replay skips whole messages.
   if (session.keepsSnapshot || session.keepsToOwned || !statement.isAtomic || !isPlainRead(analysis)) return false
-  // `completeOwners` tells whether `all`, `some` or `none` of the owners keep a copy of every tenant.
+  // If `all` owners keep a copy of every tenant (`completeOwners`), the read can be repeated wherever the transaction goes.
   if (database.state !== 'absent') return database.completeOwners() !== 'all'
-  // A read of copied global rows is repeated, unless no database has all tenants, in which case no other could run it.
+  // This database lacks tenants, so the read is skipped, unless it has used global rows outside the home. Those are a copy that
+  // may be stale, which only a repetition would reveal. But if no database has all tenants, no other could repeat the read.
   return !analysis.touches.has('global') || database.isHome() === true || database.completeOwners() === 'none'
 }
 
@@ -256,7 +259,8 @@ function isPlainRead(analysis: StatementAnalysis): boolean {
  * that may be stale, so the replay must repeat it to prevent a lost update. Telling the two apart may need a look-up.
  */
 function leftOutUnlessStale(unknown: Situation, outcome: Route): Route {
-  // `isForwarded`: the transaction has already left a database that lacks tenants. No look-up is made then.
+  // A transaction that has left a database without all tenants (`isForwarded`) normally reads a copy only after that has caught
+  // up with the statement. So the read does not count as stale, and the look-up is saved.
   if (unknown.facts.transaction.isForwarded) return { ...outcome, mayLeaveOut: true }
   const found = findOwner(unknown)
   if ('kind' in found) return found

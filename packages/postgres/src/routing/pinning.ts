@@ -40,8 +40,8 @@ const BONDS = {
   // end, the rest would run here.
   'has-failed': ({ facts: { transaction, statement } }) =>
     transaction.hasFailed && (statement.worksAfterRewind || statement.worksAfterEnd),
-  // The transaction is routed by another tenant than its session (`isDiverted`). The proxy is still replaying it here, or has
-  // done so after another database refused a write (`wasRerouted`) that only this owner accepts.
+  // The proxy has brought the transaction here by another tenant than its session's (`isDiverted`). It stays while that replay
+  // is running. It also stays if it came because another database refused its write (`wasRerouted`): only this owner accepts it.
   'was-led-here': ({ facts: { transaction } }) =>
     transaction.isDiverted && (transaction.isReplaying || (transaction.wasRerouted && !canWriteAgain(transaction))),
   'too-many-hops': ({ facts }) => facts.transaction.hops >= HOPS_MAX,
@@ -52,13 +52,14 @@ const BONDS = {
   'may-have-written-before-forwarding': (at) => at.completeCopy !== undefined && mayHaveWritten(at),
   'may-have-written': mayHaveWritten,
   'regional-use': (at) => regionalUseOf(at) !== undefined,
-  // `SET meridian.rows = 'owned'` limits the session to this database's own tenants.
+  // `SET meridian.rows = 'owned'` limits the session to this database's own tenants. Elsewhere, that would mean other rows.
   'owned-rows-only': ({ facts }) => facts.session.keepsToOwned,
   'needs-home': ({ analysis }) => needsHome(analysis),
   'writes-global-rows': ({ analysis }) => analysis.writes.has('global'),
   // The statement reads any tenant, but its values (`targetPins`) have chosen this database for the rows that it writes or locks.
   'has-targets': ({ analysis }) => analysis.targetPins !== undefined,
-  // `open` means that the statement may reach any tenant, and `unproven` that it runs code that the analyzer cannot follow.
+  // The statement may read any tenant (`open`), but is not only a read: it writes or locks rows of this database, or may do so in
+  // code that the analyzer cannot follow (`unproven`). A copy could serve its reads, but not its writes and locks.
   'has-targets-or-unknown-code': ({ analysis: { reach, targetPins, unproven } }) =>
     reach === 'open' && (targetPins ?? unproven) !== undefined,
 } satisfies Record<string, (at: Situation) => boolean>
@@ -75,14 +76,25 @@ const ALWAYS: readonly Bond[] = [
   'may-have-written-before-forwarding',
 ]
 
-/** For each destination, the bonds that keep a transaction from going there. */
+/**
+ * For each destination, the bonds that keep a transaction from going there.
+ *
+ * - `anywhere` asks whether it can leave at all. That includes a return to its session's own database, which is where a
+ *   `regional-use` such as NOTIFY belongs. At all other destinations, its effect would be lost.
+ * - `needs-home` applies because an owner or a complete copy need not be the home.
+ * - `owned-rows-only` is not listed for owners. The other rules keep such a session here, unless it inserts rows, which must go
+ *   to their owner, or writes global rows.
+ */
 const BONDS_AGAINST = {
   anywhere: ALWAYS,
   home: [...ALWAYS, 'regional-use', 'owned-rows-only'],
   owner: [...ALWAYS, 'regional-use', 'needs-home'],
   /** The next owner at which a missing row is searched. */
   'next-owner': [...ALWAYS, 'regional-use'],
-  /** An owner that queries with the statement's conditions (probes) have found. */
+  /**
+   * An owner that queries with the statement's conditions (probes) have found. They show only where the rows that it searches
+   * for are. That owner need not accept the other writes: earlier ones, those whose tenant the statement names, and global ones.
+   */
   'probed-owner': [...ALWAYS, 'regional-use', 'may-have-written', 'has-targets', 'writes-global-rows'],
   /** Another owner that has a copy of all tenants. */
   'complete-copy': [...ALWAYS, 'regional-use', 'has-targets-or-unknown-code', 'needs-home', 'owned-rows-only'],

@@ -39,20 +39,24 @@ const PENDING_MAX = 2_000
  *
  * The entry point is `assign_claim`, which the trigger calls for each value that a row has taken or freed:
  *
- * 1. It does nothing for a tenant that this database does not own.
+ * 1. It does nothing for a tenant that this database does not own (`owns`), because that tenant's owner maintains its claims.
  * 2. If the transaction can claim, `change_claim` writes the claim at the home, or elsewhere records it for the commit. A value that
  *    another database's tenant has claimed gives SQLSTATE 23505, or a retryable error for ON CONFLICT (`refuse_claimed`).
- * 3. If the key of the hashes has not been replicated here yet, a new value gets a retryable error, provided that the older values of
- *    its index have been claimed (`is_filled`).
- * 4. Otherwise the value is only checked against the local claims, and `note_unclaimed` leaves the note for the agent.
+ * 3. No claim can be computed until the key of the hashes has been replicated here. If the index is protected already
+ *    (`is_filled`), a new value then gets a retryable error, because it could be a duplicate. Otherwise the write is accepted:
+ *    the agent has yet to claim the index's existing values, and will claim this one with them.
+ * 4. If the transaction cannot claim, the value is only checked against the local claims, and `note_unclaimed` leaves the note.
  *
- * `insert_claim` runs at the home, for a claim that another database has sent. `meridian.forced` has a row for an order of
- * `force-open`, with which an operator lets a database write without the cluster.
+ * At the home, every transaction can claim. Elsewhere, `can_claim` demands that it can commit together with the home: it comes
+ * through a proxy, has fewer than {@link PENDING_MAX} claims, and no setting prevents a two-phase commit. Nor may `force-open` be
+ * in effect (`meridian.forced`), with which an operator lets a database write without the cluster. `insert_claim` is the home's
+ * side of such a commit.
  *
  * The script also uses these objects of other scripts:
  * - `meridian.claimed_index` lists the indexes that get claims.
  * - `meridian.shard` has this database's ranges, from the tenant `low` to before `high`. A range without an `id` has not been
- *   assigned an owner yet, and is written here. A `closed` one admits no writes. `owns` is true for a range in any state.
+ *   assigned an owner yet, and is written here. A `closed` one admits no writes, and its next owner may have later rows. So
+ *   `claims_for` is false for it, whereas `owns` is true for a range in any state.
  * - `meridian.copy` has the ranges that are replicated here. `following` means that their rows are complete, and get changes.
  * - `IS_RELAYED` holds if the session comes through a proxy, which carries the claims to the home. `mixed_obstacle` and
  *   `commit_obstacle` give a reason if a transaction cannot commit both here and at the home.

@@ -8,20 +8,28 @@ import { IS_CLAIM_TRIGGER } from './compile-sql.ts'
 // failover.
 
 /**
- * Returns the query, which has one row. The agent compares the first three of these columns with those of its last poll:
+ * Returns the query, which has one row. Three columns are fingerprints, which the agent compares with those of its last poll:
  *
  * - `schema` changes with the tables (`seen_catalog` is a digest of the catalog), their unique indexes, and the settings of
- *   claims.
+ *   claims. The agent then decides anew which indexes need claims.
  * - `ownership` changes with the tenants that this database owns (the version of `meridian.fence`), the home's period of
- *   ownership (`term`), the subscription to the home (`stream`), and the key with which values are hashed.
- * - `versions` has a text for each claimed index, which changes with the index and its trigger. It changes once more when all
- *   transactions have ended that were writing before the index was claimed (`since`).
- * - `wasOn`: claims are on, or have been. `isPaused`: a migration has paused the writes.
+ *   ownership (`term`), the subscription to the home (`stream`), and the key with which values are hashed. Rows or claims may
+ *   have been lost in such a change, so the agent repairs all indexes.
+ * - `versions` has a text for each claimed index, which changes with the index and its trigger. The agent then repairs that
+ *   index. Transactions that were writing before the index was claimed (`since`) may still commit values without claims. So the
+ *   text changes once more when they have ended, which causes another repair.
+ *
+ * The other columns say whether the agent can repair now, and where:
+ *
+ * - `wasOn`: claims are on, or have been. Otherwise no index needs any.
+ * - `isPaused`: a migration has paused the writes, and the agent waits for its end.
+ * - `isOwner`: claims are replicated, and this database has ranges of tenants (shards), all of which it may write now. Only then
+ *   does the agent repair, because a repair needs the latest rows.
+ * - `isHome`: this database is the home, so the agent writes the claims here. Otherwise it connects to the node `home`, from
+ *   which this database has a complete copy (`following`) of the global rows: the row of `meridian.copy` with the empty key.
+ * - `hasKey`: the key of the hashes is here. The home's agent generates it, and the others wait for it.
  * - `commitObstacle` is the remedy for a server setting that keeps this database or the home from committing claims, or NULL.
- * - `isOwner`: claims are replicated, and this database has ranges of tenants (shards), all of which it may write now.
- * - `isHome`: this database decides about the claims of rows without a tenant, which is what `claims_for(null)` tests.
- * - `home` is the node from which this database replicates the global rows, if its copy of them is complete (`following`). The
- *   row of `meridian.copy` with the empty key describes that copy.
+ *   The agent keeps polling while there is one.
  *
  * @param written SQL for the column `written`: the names of the indexes that were written without their claims
  */

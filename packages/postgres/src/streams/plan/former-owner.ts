@@ -17,13 +17,20 @@ import type { ActionOf, Facts, Planned } from './step.ts'
 //
 // - A copy is a database's record of its rows of a key range. It is `void` if it is given up, and `fetching` while a new owner
 //   without rows copies them from another database.
-// - An ownership is the time for which one database takes the writes of a range, and is `retired` once it has ended. It began at
-//   the position `since`, with the rows of the position `base`. A range's generation rises with each new owner.
-// - The successor is the new owner's ownership. Its `history` has the position up to which it had applied each earlier owner's
-//   WAL.
-// - In a position, `term` identifies the ownership, `boot` the run of the server, and `n` the last heartbeat. It is `doubted` if
-//   the rows may differ from the owner's. A position with a `barrier` was taken after all writes had stopped, as in a planned
-//   move, so nothing was lost after it. Any other position is open-ended.
+// - An ownership is the time for which one database takes the writes of a range, and is `retired` once it has ended. A range's
+//   generation rises with each new owner. The successor is the new owner's ownership.
+// - A position is a point in one owner's writes. In it, `term` identifies the ownership, `boot` the run of the server, and `n`
+//   the last heartbeat. It is `doubted` if the rows may differ from the owner's. A position with a `barrier` was taken after all
+//   writes had stopped, as in a planned move, so nothing was lost after it. Any other position is open-ended.
+//
+// Suppose that us-east had itself got the range from ap-southeast. The ownership of us-east then has these positions:
+//
+//   base      ap-southeast, LSN 5000   the rows with which it began. `history` has such a position for each earlier owner.
+//   since     us-east, LSN 100         where its own commits begin
+//   position  us-east, LSN 900         where they end
+//
+// The successor's `history` has "us-east, LSN 700", which the code calls `taken`. If it has nothing of this ownership, the list
+// begins at 100. If it also has ap-southeast only up to 4000, the list has a gap: us-east lists only its own commits.
 
 /**
  * - `from`: the LSN at which the list of lost transactions begins, and a slot that can decode from there.
@@ -54,8 +61,9 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
-    // If a promotion (a failover to a physical standby) may have caused a gap, no operator is waited for. The rows that differ
-    // from the new owner's go into the quarantine instead of being kept.
+    // After a gap, the old rows normally stay until an operator drops the quarantine. But a promotion (a failover to a physical
+    // standby) happens without an operator. If one may have caused the gap, the rows that differ from the new owner's are saved
+    // in the quarantine instead, so that replication can resume by itself.
     const savesRows = [copy, successor].some((ownership) => mayLackByPromotion(facts, ownership))
     const list = { kind: 'list-lost', on: part, copy: part, successor, savesRows } as const
     const taken = successor.history[facts.self]
@@ -69,7 +77,8 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
     if (!isOlder || !isOpenEnded(taken))
       return { ...list, from: undefined, unchanged: undefined, gap: isOlder ? undefined : RESTORED }
     // The successor has all rows, but took over without a barrier, so what the takeover lost is unknown. Say that in the
-    // quarantine, and give the rows up (`keeps: false`). `was` is the position that must exist elsewhere before they are deleted.
+    // quarantine, and give the rows up (`keeps: false`). With `was`, they are deleted only once the writes up to `taken` are
+    // known to exist elsewhere, or have been saved.
     const voided = { ...keysOf(part), state: 'void', shard: successor.shard, was: taken } as const
     return { kind: 'note-unlisted', on: part, copy: voided, successor, why: RESTORED, keeps: false }
   })
@@ -149,9 +158,10 @@ function lacks(facts: Facts, successor: Ownership, had: Position, isBase: boolea
   if (isInOwnership(had, successor)) return isKnownToWriter(facts, had) === false
   const has = successor.history[had.node]
   if (has === undefined || has.doubted || fallsShort(has, had)) return true
-  // The earlier owner has owned the range again since, perhaps starting from a copy that lacked its own earlier writes.
-  // A barrier does not rule that out, because an owner also sends one after it has lost a takeover. But barriers before
-  // the base need no check: a successor that has the base also has what preceded it.
+  // The successor's position is from a later ownership of the same database, as when the range went from A to here, and later to
+  // A again. A may then have begun with a copy that lacked its own earlier writes, so the higher position proves nothing. A
+  // barrier in `had` is no proof either, because an owner also sends one after it has lost a takeover. It is trusted only if
+  // `had` precedes the base: the base is tested too, and a successor that has the base has all that came before it.
   if (has.generation > had.generation && has.term !== had.term && (isBase || isOpenEnded(had))) return true
   // A restored database repeats heartbeat numbers and LSNs, so a higher position from another run of its server proves
   // nothing.

@@ -71,7 +71,8 @@ const SIGNS = `
 function standingOf({ standing, isUpgraded, lostSlots, isOtherSystem, isPromoted }: Signs): Standing {
   // `standing` is that of the previous boot. Another restart does not clear the suspicion of a restore.
   if (standing === 'behind' || standing === 'restored') return standing
-  // A promotion inside the region is no restore. Whoever operates that failover chooses how much it may lose.
+  // A promotion inside the region is no restore. Whoever operates that failover chooses how much it may lose. A physical standby
+  // has its primary's system identifier, so with another one, the new timeline does not come from a promotion.
   if (isPromoted && !isOtherSystem) return standing
   if (lostSlots) return 'restored'
   return isUpgraded ? 'resumed' : 'started'
@@ -98,7 +99,11 @@ export async function unrecordedRestore(db: Database): Promise<'recovery target'
  */
 const CHECK_IDS = `update meridian.restore set ids_checked = '{}'`
 
-/** Records where the last boot ended, unless this start of the server has its row. Call it before any mark is written. */
+/**
+ * Records where the last boot ended, unless this start of the server has its row. Other databases compare that end with what they
+ * have replicated from this one, to find the commits that it has lost. Call it before any mark is written, because a mark names
+ * its boot, and the time of the last mark counts as the previous boot's end.
+ */
 export function recordBoot(db: Database): Promise<void> {
   return durably(db, async () => {
     await db.query('lock table meridian.boot in exclusive mode')
