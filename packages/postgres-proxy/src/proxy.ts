@@ -152,8 +152,9 @@ export class PostgresProxy implements AsyncDisposable {
   /**
    * Carries out a cancel request that another process on the same port has received. Returns whether a session has `key`, which
    * is here the request's process id and secret.
+   *
+   * @internal
    */
-  /** @internal */
   cancelOwn(key: Buffer, signal: AbortSignal): Promise<boolean> {
     return this.#cancels.cancelOwn(key, signal)
   }

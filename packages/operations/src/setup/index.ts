@@ -1,6 +1,7 @@
 // The decisions of `meridian init` (found a cluster), `join` (add a machine) and `machine restore` (replace a lost one): which
 // steps a machine needs, and in which order. The commands in packages/cli/src/commands/cluster gather the facts, and supply the
 // code of each step. The tag above each export says that it is no public API, and may change in any release.
+/** @internal */
 export { joinerOf, siteBeside } from './joiner.ts'
 /** @internal */
 export type { MachineAddress } from './joiner.ts'
