@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { mkdir } from 'node:fs/promises'
+import { mkdir, readFile } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
@@ -127,6 +127,8 @@ describe('a lab of three regions', () => {
     await lab.links.cut('us-east', 'ap-southeast', 'refuse')
     const stuck = lab.pids.toxiproxy
     process.kill(stuck, 'SIGSTOP')
+    // The signal takes effect only when the thread that receives it gets a core. Until then, other threads still answer.
+    await waitFor('Toxiproxy has stopped', async () => /\) T /.test(await readFile(`/proc/${stuck}/stat`, 'latin1')))
     await lab.links.healPair('us-east', 'eu-west')
     expect([stuck, lab.pids.toxiproxy].map(alive)).toEqual([false, true])
     const cut = { egressPort: egressPort(lab, 'us-east'), host: 'ap-southeast.wan.test', port: 80, timeoutMs: 20_000 }
