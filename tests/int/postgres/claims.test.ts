@@ -212,6 +212,22 @@ it.each([
   await claimed([1, 2, 57])
 })
 
+it(
+  'asks for a retry if only the snapshot of a transaction still shows the claim of a freed value',
+  withNewValues(async (app) => {
+    await regions.us.sql(`${take(1, 'new freed')}; ${take(1, 'new kept')}`)
+    await claimed([1, 1, 1, 2, 57])
+    await app.query('begin isolation level repeatable read; select from events where tenant = 57')
+    await regions.us.sql(`delete from events where tenant = 1 and slug = 'new freed'`)
+    await claimed([1, 1, 2, 57])
+    expect(await failure(app, take(57, 'new freed'))).toMatch(/^40001 /)
+    await app.query(`rollback; begin isolation level repeatable read; ${take(57, 'new freed')}; commit`)
+    await app.query('begin isolation level repeatable read')
+    expect(await failure(app, take(57, 'new kept'))).toMatch(/^23505 /)
+    await app.query('rollback')
+  }),
+)
+
 it('commits concurrent SERIALIZABLE transactions with different values, and leaves no scratch rows', async () => {
   const proxy = await startProxy('eu')
   const apps = await Promise.all([1, 2, 3].map(() => proxy.connect('shop/57')))

@@ -136,6 +136,10 @@ create or replace function meridian.refuse_claimed(claimed_index text, hashed uu
 declare
   claimant text := (select tenant from meridian.claim where index_name = claimed_index and hash = hashed);
 begin
+  -- An old snapshot can show a claim that has been deleted since. Locking such a row raises 40001, and the retry gets the value.
+  if current_setting('transaction_isolation') in ('repeatable read', 'serializable') then
+    perform from meridian.claim where index_name = claimed_index and hash = hashed for share skip locked;
+  end if;
   if meridian.is_upsert() and (select document ->> 'state' = 'following' from meridian.copy
       where start_key <= ${keySql(type, 'claimant')} order by start_key desc limit 1) then
     perform meridian.refuse_for_now('CLAIM_LOCKED', 'Another region has taken the same unique value, and its row has not arrived yet.');
