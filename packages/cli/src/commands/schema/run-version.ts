@@ -99,9 +99,11 @@ export class RunVersion {
       await context.clock.sleep(POLL_EVERY_MS, context.signal)
     }
     // Whether a database has committed a schema change that no version records yet.
-    const [hasUnrecorded] = await Promise.all([login.hasUnrecorded(), this.#refresh()])
+    // Most runs have changed something, so the schema is read in the same round trip. Its failure matters only in that case.
+    const reading = login.read()
+    const [hasUnrecorded] = await Promise.all([login.hasUnrecorded(), this.#refresh(), reading.catch(() => {})])
     if (!hasUnrecorded) return undefined
-    const found = await login.read()
+    const found = await reading
     const version = {
       ...baselineOf(found.schema, this.#present.state.files),
       label: this.#label,

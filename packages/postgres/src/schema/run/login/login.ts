@@ -135,6 +135,8 @@ export class MigrationLogin implements Disposable {
 
   /** Opens a session for one connection of the tool, with the settings of its startup message. */
   async session(settings: ReadonlyMap<string, string>): Promise<ToolSession> {
+    // The first statement needs the names, so they are read while the connection opens. A failure shows at that statement.
+    this.names.catch(() => {})
     return ToolSession.open(this, await this.databases.connect(this.databases.members[0]), settings)
   }
 
