@@ -13,7 +13,7 @@ import type { RefusalText, Values } from '../db/refusal-text.ts'
 import { STORED_REFUSALS } from '../stored/refusals.ts'
 
 export const NAME_TENANT = 'Confine each tenant table to one tenant in WHERE'
-export const IN_EACH_REGION = `Or run it in each region, after SET meridian.rows = 'owned', and with WHERE meridian.owns(tenant).`
+export const IN_EACH_REGION = `Or run it in each region, after SET meridian.rows = 'owned', and with WHERE meridian.owns(TENANT_COLUMN).`
 export const ALLOW_OLDER_ROWS = `Or allow older rows: SET meridian.max_age = '1h'.`
 export const SPLIT = 'Use two transactions, or keep the tenants in one region.'
 const READ_ALONE = 'Or read the rows with a plain SELECT, in a transaction of its own.'
@@ -50,7 +50,7 @@ export const REFUSALS = {
   },
   'second-owner': {
     code: '0A000',
-    when: 'The transaction has written or locked rows in one database, and the statement needs the owner of a tenant in another.',
+    when: 'The transaction has written or locked rows in one database, and the statement needs the owner of a tenant in another. See also `two-owners`.',
     message:
       'meridian: this statement {action} of a tenant in another region, but its transaction has written or locked rows here',
     hint: SPLIT,
