@@ -226,6 +226,8 @@ export class Coordinator {
         // unknown.
         mayBePrepared ||= codeOf(error) !== '40001'
         why = messageOf(error)
+        // A pause of all writes waits for this transaction, and the home takes none before that pause ends. So give way.
+        if (!mayBePrepared && (await store.readHome())?.isPausing === true) return HOME_IS_MOVING
         // A state that is a string is the error of the last poll: the home does not answer.
         if (typeof peers.get(home)?.state === 'string') break
         await clock.sleep(RETRY_MS, signal)

@@ -71,6 +71,8 @@ export interface HomeFacts {
   readonly wasHere: boolean
   /** Some database of the application is in synchronous mode: its commits wait for a standby in another region. */
   readonly hasSynchronous: boolean
+  /** A migration is pausing the writes of this database, and so those of the home too. */
+  readonly isPausing: boolean
 }
 
 interface Vote {
@@ -130,7 +132,8 @@ const READ = `select id, (meridian.now_ms() - at_ms)::float8 as "ageMs", documen
  * while this database owns it, and `retired` afterwards.
  */
 const READ_HOME = `select ${HOME_NODE} as home, meridian.claims_for(null) as "isHere", (${HAS_SYNCHRONOUS}) is true as "hasSynchronous",
-  exists (select from meridian.copy where start_key = '' and document ->> 'state' in ('leading', 'retired')) as "wasHere"`
+  exists (select from meridian.copy where start_key = '' and document ->> 'state' in ('leading', 'retired')) as "wasHere",
+  exists (select from meridian.migration where state = 'open' and until_ms is not null) as "isPausing"`
 /**
  * Stores votes without waiting for a WAL flush, because the commit of the waiting transaction flushes them. `ballot` has a unique
  * index, through which a transaction under REPEATABLE READ finds its vote although its snapshot hides the row.
