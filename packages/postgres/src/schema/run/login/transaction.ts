@@ -18,6 +18,7 @@ import type { Decision } from '../settle.ts'
 import { errorIn, queryOf } from '../wire.ts'
 import type { Wire } from '../wire.ts'
 import { haveSameRows, withGreatestCount } from './answers.ts'
+import { abortBlockers } from './blockers.ts'
 import type { Classified } from './classify.ts'
 import { inAll } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
@@ -183,6 +184,8 @@ export class Transaction {
     this.#before = members.map((member) => this.#requireForCommit(member, this.#wireOf(member).ask<Before>(ENTER)))
     await this.#before[0]
     await this.#enter('paused')
+    // If a database fails, the transaction's own statements report that.
+    abortBlockers(databases, () => this.#phase === 'paused', this.#timer.signal).catch(() => {})
   }
 
   /** Sends protocol messages to all databases, adds them to the journal, and returns the lead's response. */
