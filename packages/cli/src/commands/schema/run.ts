@@ -16,7 +16,7 @@ import { connect } from '../../connection/connection.ts'
 import { confirm } from '../../input/confirm.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext, Program } from '../../program/program.ts'
-import { findKeyspaceDatabases, loadTables, poolOf } from '../postgres/databases.ts'
+import { explained, findKeyspaceDatabases, loadTables, poolOf } from '../postgres/databases.ts'
 import { RunVersion } from './run-version.ts'
 import { environmentOf, runTool } from './tool.ts'
 
@@ -37,7 +37,11 @@ export interface RunOptions {
   readonly yes?: boolean
 }
 
-export async function runMigrationTool(
+/** Runs the command. A database can fail at any of its steps, which is an error for the user and no fault of this program. */
+export const runMigrationTool: typeof runSteps = (...given) =>
+  runSteps(...given).catch((error: unknown) => Promise.reject(explained(error)))
+
+async function runSteps(
   context: CommandContext,
   program: Pick<Program, 'sinks'>,
   keyspace: KeyspaceName,
