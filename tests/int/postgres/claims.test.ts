@@ -155,6 +155,8 @@ it(
     await commits
     await winner.query('commit')
     expect(await lost).toMatch(/^23505 /)
+    // Later tests need the connections.
+    await Promise.all(apps.map((app) => app.end()))
   }),
 )
 
@@ -331,19 +333,66 @@ it('claims for a direct writer away from the home, and releases after a cascade'
   await claimed([1, 2, 57])
 })
 
-it('follows a migration that drops an index, and fills a new one', async () => {
-  const file = join(stack.use(await tempDir('claims-')).path, 'migration.sql')
-  await writeFile(
-    file,
-    `begin; alter table events drop constraint one_slug, add code text constraint one_code unique;
-     update events set code = slug; commit`,
-  )
+async function migrate(sql: string): Promise<string> {
+  await using folder = await tempDir('meridian-claims-')
+  const file = join(folder.path, 'migration.sql')
+  await writeFile(file, sql)
   await regions.settled(0)
   const psql = `${join(servers[0].programs.bin, 'psql')} -Xq -v ON_ERROR_STOP=1 -f ${file}`
-  await regions.command(`schema run shop ${AMPLE_PAUSE} ${urls.map((url) => `--database ${url}`).join(' ')} -- ${psql}`)
+  const databases = urls.map((url) => `--database ${url}`).join(' ')
+  return await regions.command(`schema run shop ${AMPLE_PAUSE} ${databases} -- ${psql}`)
+}
+
+it(
+  'replays a commit that meets the pause of a migration at the home, so that the pause need not cancel it',
+  withNewValues(async (app) => {
+    const { us, eu } = regions
+    // This lock delays the freeze in `eu`, so the transaction cannot run out of its grace period.
+    await using stopped = new AsyncDisposableStack()
+    const holder = await eu.database.connect('postgres')
+    stopped.defer(() => holder.end())
+    await app.query('begin')
+    await app.query(take(57, 'new in a pause'))
+    await holder.query(`set application_name = 'meridian check'; begin; lock meridian.shard in share mode`)
+    const migrated = migrate('alter table events add note text')
+    const frozen = `select from meridian.shard where start_key = '' and state <> 'open'`
+    await regions.until('the home is paused', async () => (await us.sql(frozen)).length > 0)
+    const committed = failure(app, 'commit')
+    const gaveWay = `select from meridian.mixed_request where refusal ->> 'message' ~ 'is moving' and at_ms > $1`
+    const [{ since }] = await us.sql('select until_ms - 61000 as since from meridian.migration')
+    await regions.until('the commit gives way', async () => (await eu.sql(gaveWay, [since])).length > 0)
+    await holder.query('rollback')
+    await migrated
+    expect(await committed).toBe('none')
+    await claimed([1, 2, 57, 57])
+  }),
+)
+
+it('rolls back a reader whose lock keeps a migration waiting while writes are paused', async () => {
+  const reader = await connect()
+  await reader.query('begin')
+  await reader.query('select from events where tenant = 1')
+  expect(await migrate('alter table events add remark text')).toContain('Writes were paused 1 time')
+  expect(await failure(reader, 'select from events where tenant = 1')).toMatch(/^40001 /)
+  await reader.end()
+})
+
+it('follows a migration that drops an index, and fills a new one', async () => {
+  await migrate(`begin; alter table events drop constraint one_slug, add code text constraint one_code unique;
+     update events set code = slug; commit`)
   await claimed([])
   await claimed([1, 2, 57], 'one_code')
   expect(servers.flatMap((server) => server.logs().match(/copies are in doubt, because (?!%).*/g) ?? [])).toEqual([])
+})
+
+it('explains a connection that a migration loses at its start', async () => {
+  await using stopped = new AsyncDisposableStack()
+  const holder = await regions.us.database.connect('postgres')
+  stopped.defer(() => holder.end())
+  const cut = `select pg_terminate_backend(pid) from pg_stat_activity
+    where application_name = 'meridian schema run' and datname = current_database()`
+  interceptQueries(stopped).held = { query: /reset lock_timeout$/, earlier: [], action: () => holder.query(cut) }
+  await expect(migrate('select')).rejects.toThrow(/UNAVAILABLE: PostgreSQL: /)
 })
 
 it('rebuilds the claims that a takeover of the home has lost, and lists only the rows', async () => {
