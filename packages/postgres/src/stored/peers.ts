@@ -49,6 +49,8 @@ export class Peer {
   #forced: { readonly order: Forced; readonly untilMs: number } | undefined
   /** The controller of {@link silence}. Each failed poll aborts it, and replaces it with a new one. */
   #nextFailure = new AbortController()
+  /** The callers of {@link pollAgain} that wait for a poll to begin. */
+  readonly #waiting: ((state: Peer['state']) => void)[] = []
   readonly #pools = new Map<ConnectOptions, Connections>()
 
   constructor(options: PeerOptions) {
@@ -106,6 +108,16 @@ export class Peer {
     this.#sleep.interrupt()
   }
 
+  /** The result of a poll that begins after this call. Undefined if `signal` aborts first, or the result is discarded. */
+  pollAgain(signal: AbortSignal): Promise<Peer['state']> {
+    signal.throwIfAborted()
+    return new Promise((resolve) => {
+      signal.addEventListener('abort', () => resolve(undefined), { once: true })
+      this.#waiting.push(resolve)
+      this.wake()
+    })
+  }
+
   async run(signal: AbortSignal): Promise<void> {
     const { node, clock, log, isAwaited, onRead } = this.#options
     const options = {
@@ -120,6 +132,7 @@ export class Peer {
     })
     for (;;) {
       const forgetCountAtStart = this.#forgetCount
+      const waiting = this.#waiting.splice(0)
       try {
         const state = await connections.use(observe)
         // `node` is null in a database in which no agent has run yet.
@@ -138,6 +151,7 @@ export class Peer {
         this.#nextFailure = new AbortController()
       }
       this.wasAsked = true
+      for (const resolve of waiting) resolve(this.state)
       onRead()
       await this.#sleep.wait(typeof this.state === 'object' && isAwaited() ? FAST_POLL_MS : POLL_EVERY_MS, signal)
     }

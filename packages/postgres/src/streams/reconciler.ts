@@ -11,6 +11,7 @@ import type { DatabaseState } from '../stored/state.ts'
 import type { Obstacle } from './obstacles.ts'
 import { isCalledOff, mayBeCalledOff } from './plan/call-off.ts'
 import type { AgentLimits, Assignment, Facts, Step, Wait } from './plan/step.ts'
+import { confirmBoots } from './proof/still-held.ts'
 import { Schedule } from './schedule.ts'
 import type { Batch } from './schedule.ts'
 import type { StepContext } from './steps/context.ts'
@@ -220,7 +221,8 @@ export class Reconciler {
         const begunMs = clock.nowMs()
         this.#cancelObsolete(assignments)
         // This is the planner, with corrections for subscriptions that release 0.4.0 has left.
-        const planned = planWithOldStreams(this.factsOf(local, assignments))
+        const facts = this.factsOf(local, assignments)
+        const planned = planWithOldStreams(facts)
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
         // The end of a step wakes the loop, so only waits need fast polling. A delayed step (`afterMs`) counts as a wait if it
@@ -230,7 +232,8 @@ export class Reconciler {
             each.kind === 'wait' ||
             ((each.kind === 'begin-ownership' || each.kind === 'seal-copy') && each.afterMs !== undefined),
         )
-        for (const batch of this.#schedule.take(steps, busy, clock.nowMs())) void this.#carryOut(batch, local, signal)
+        for (const batch of this.#schedule.take(steps, busy, clock.nowMs()))
+          void this.#carryOut(batch, local, facts.peers, signal)
         if (planned.length > LARGE_PLAN.steps)
           await clock.sleep(Math.min(LARGE_PLAN.restMsMax, LARGE_PLAN.restFactor * (clock.nowMs() - begunMs)), signal)
       }
@@ -259,7 +262,7 @@ export class Reconciler {
   }
 
   /** Runs one batch, logs its outcome, and tells the schedule. A step that fails is planned again, and retried after a backoff. */
-  async #carryOut(batch: Batch, local: DatabaseState, ended: AbortSignal): Promise<void> {
+  async #carryOut(batch: Batch, local: DatabaseState, polled: Facts['peers'], ended: AbortSignal): Promise<void> {
     const [step] = batch
     const { self, clock, log, leaseLeft, isReleased, record } = this.#options
     const connections = PAUSING.has(step.kind) ? this.#forPauses : this.#options.connections
@@ -270,6 +273,7 @@ export class Reconciler {
     const addressOf = (node: NodeId): DatabaseAddress => this.#peer(node).address
     const connectTo: StepContext['connectTo'] = (node, options) =>
       connectUntil(addressOf(node), { applicationName: 'meridian peer', ...options }, signal)
+    const confirmPeers = (): Promise<void> => confirmBoots(polled, (node) => this.#peer(node).pollAgain(signal))
     const fields = {
       step: step.kind,
       on: typeof step.on === 'string' ? step.on : formatKeyRange(step.on),
@@ -291,7 +295,7 @@ export class Reconciler {
       log.debug(fields, 'step begun')
       const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased, record }
       const waiting = { graceMs: this.#options.limits.writerGraceMs, ...(calledOff && { calledOff }) }
-      await connections.use((db) => runSteps({ ...context, ...waiting, db }, batch), signal)
+      await connections.use((db) => runSteps({ ...context, ...waiting, confirmPeers, db }, batch), signal)
       if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
       // The operator should see that a lagging standby has lost its slot, that writes have stopped, or that commits no longer
       // wait for a synchronous standby.

@@ -168,7 +168,10 @@ export class Agent {
     const leaseEnd = (assignment: Assignment) => this.#leaseEnd(assignment, assignment) ?? 0
     const context = { world, db, local: facts.local, leaseEnd, record: this.#record }
     for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
-      this.#running.set(batch, runSteps({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch))
+      this.#running.set(
+        batch,
+        runSteps({ ...context, peers: new Map(facts.peers), isCalledOff: () => this.#isCalledOff(batch) }, batch),
+      )
   }
 
   /** Advances each running step by up to two transactions. */

@@ -18,6 +18,7 @@ export type Flaw =
   | 'no stop'
   | 'any handover'
   | 'no versions'
+  | 'no second poll'
   | 'endless leases'
   | 'no shortening'
   | 'endless not recorded'
@@ -27,6 +28,7 @@ export type Flaw =
   | 'no trial commit'
   | 'no revision'
   | 'any copy in step'
+  | 'list records no successor'
 
 export interface Mutant {
   readonly plan?: (facts: Facts) => Planned[]
@@ -184,8 +186,13 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'deletes rows without recording who has them',
     'last copy',
-    withChangedSteps((step) => (step.kind === 'delete-rows' ? { ...step, successors: [] } : step)),
+    {
+      ...withChangedSteps((step) => (step.kind === 'delete-rows' ? { ...step, successors: [] } : step)),
+      flaw: 'list records no successor',
+    },
   ],
+  ['lists lost writes without recording who has the others', 'last copy', { flaw: 'list records no successor' }],
+  ['deletes rows by an outdated poll', 'last copy', { flaw: 'no second poll' }],
   [
     'lists nothing',
     'exact list',

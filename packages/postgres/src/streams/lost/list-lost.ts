@@ -7,6 +7,7 @@ import { dropSlot } from '../../stored/remove-streams.ts'
 import { firstMissingLsn } from '../../stored/state-queries.ts'
 import type { Copy } from '../../stored/state.ts'
 import type { ActionOf } from '../plan/step.ts'
+import { recordSuccessors } from '../proof/successors.ts'
 import type { StepContext } from '../steps/context.ts'
 import { storeCopies, voided } from '../steps/copies.ts'
 import { copySlot } from '../steps/slots.ts'
@@ -77,6 +78,11 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
       lists.map((list) => listed(list, withLosses.has(list) || withLostClaims.has(list))),
     )
   }
+  // The list omits every transaction that the successors have, so from now on this database relies on them for those.
+  await recordSuccessors(
+    db,
+    lists.map(({ successor }) => successor.position),
+  )
   await durably(db, storeAll, OUTPUT)
   await dropSlot(db, slot)
   const [first] = withLosses

@@ -35,7 +35,8 @@ it('remembers which owners it relied on when it gave rows up', async () => {
   await install(db, tables, { keyType: 'bigint' })
 
   const copy = voided({ ...EVERY_KEY, shard: parseShardId('1.0') })
-  const context = async () => ({ db, local: await observe(db), log: silentLogger }) as StepContext
+  const context = async () =>
+    ({ db, local: await observe(db), log: silentLogger, confirmPeers: async () => {} }) as StepContext
   const peerAt = at('first', 4)
   await noteUnlisted(await context(), [
     { kind: 'note-unlisted', copy, successor: undefined, why: '', keeps: true, peerAt },

@@ -25,6 +25,8 @@ export interface StepContext {
   readonly graceMs?: number | undefined
   /** Opens a connection to a peer's database, which is closed when the step ends. */
   readonly connectTo: (peer: NodeId, options?: Pick<ConnectOptions, 'replication'>) => Promise<Database>
+  /** Fails if a peer has restarted or stopped answering since the step was planned: see `proof/still-held.ts`. */
+  readonly confirmPeers: () => Promise<void>
   readonly addressOf: (peer: NodeId) => DatabaseAddress
   /**
    * Set if another database may have the same system identifier, as clones do: this node's index among all nodes, and

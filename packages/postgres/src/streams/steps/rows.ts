@@ -4,6 +4,7 @@ import { durably } from '../../stored/durably.ts'
 import type { Copy } from '../../stored/state.ts'
 import { emptied, stillWhole } from '../home/home-copy.ts'
 import type { ActionOf } from '../plan/step.ts'
+import { reliesOnPeers } from '../proof/still-held.ts'
 import type { StepContext } from './context.ts'
 import { storeCopies, voided } from './copies.ts'
 import { purge, tableWithRows } from './purge.ts'
@@ -35,11 +36,12 @@ export async function released<C extends Copy>({ isReleased }: StepContext, copi
   return found
 }
 
-export async function forget({ db, local, log }: StepContext, copies: readonly Copy[]): Promise<void> {
+export async function forget({ db, local, log, confirmPeers }: StepContext, copies: readonly Copy[]): Promise<void> {
   // Every tenant needs the global (tenantless) rows. So first record them as missing, which keeps tenants from opening
   // here. The next plan repeats this step, and then deletes them.
   const home = stillWhole(local, copies)
   if (home !== undefined) return durably(db, () => storeCopies(db, local, [emptied(local, home)]))
+  if (reliesOnPeers(local, copies)) await confirmPeers()
   const tables = await purge(db, copies)
   if (tables.length > 0)
     log.warn({ tables }, 'statistics keep values of deleted rows. Run ANALYZE when these tables have new rows')

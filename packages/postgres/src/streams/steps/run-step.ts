@@ -122,7 +122,10 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'list-lost': listLost,
   'note-unlisted': noteUnlisted,
   'save-rows': saveRows,
-  'settle-saved': ({ db }, [{ shard, at, isKnown }]) => settleSaved(db, shard, at, isKnown),
+  async 'settle-saved'({ db, confirmPeers }, [{ shard, at, isKnown }]) {
+    if (isKnown) await confirmPeers()
+    await settleSaved(db, shard, at, isKnown)
+  },
 
   // Records the result of the check for a restore from a backup.
   'set-standing': ({ db }, [{ standing }]) => setStanding(db, standing),

@@ -17,6 +17,7 @@ import { pinStreamSettings } from '../../stored/stream-settings.ts'
 import { createSlotWithSnapshot, replaceRows, stageRows } from '../home/copy-home.ts'
 import { copiesOn } from '../plan/copy-index.ts'
 import { stillHas } from '../plan/fetch.ts'
+import { reliesOnPeers } from '../proof/still-held.ts'
 import type { StepContext } from './context.ts'
 import { changeCopies, storeCopies } from './copies.ts'
 import { detached, givenUp, progressOf, reachedBy, sealed } from './detach.ts'
@@ -78,6 +79,7 @@ export async function makeStream(
   // A fetch needs every row. Otherwise the trial excludes the tenants whose rows fail, and the next plan copies the rest.
   if (replaces && !(await tryCopy(context, sourceDb, keys, kind === 'fetch'))) return
   if (replaces) await awaitCopyStart(context, sourceDb)
+  if (bringsTenants && reliesOnPeers(local, keys)) await context.confirmPeers()
   // Both remove the keys from this database's own publications. `narrow` leaves the rows in place.
   if (hasInitialCopy) await (isHome ? narrow : deleteRows)(db, keys)
   const sender = replaces ? await openSender(context, source) : earlySender
@@ -128,6 +130,7 @@ export async function makeStream(
       // Record the stream before the long load: the source drops a slot for which it sees no stream here.
       await storeStream(db, { ...stream, isFilling: true })
       const staged = await stageRows({ db, owner: sourceDb }, publication, keys, snapshot)
+      if (reliesOnPeers(local, keys)) await context.confirmPeers()
       await begin(() => replaceRows(db, staged))
     } else if (small) {
       await begin(() => insertRows(context, name, small)).catch((error: unknown) => {

@@ -1,7 +1,8 @@
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { common } from '../../../src/db/key-sets.ts'
 import type { Copy, DatabaseState } from '../../../src/stored/state.ts'
-import type { Assignment } from '../../../src/streams/plan/step.ts'
+import type { Assignment, Facts } from '../../../src/streams/plan/step.ts'
+import { isSameBoot, vouchers } from '../../../src/streams/proof/still-held.ts'
 import type { KnownRecord } from '../../../src/streams/standby-record.ts'
 import type { Database } from '../database.ts'
 import type { World } from '../world.ts'
@@ -21,6 +22,8 @@ export interface Context {
   readonly world: World
   readonly db: Database
   readonly local: DatabaseState
+  /** The states of the other databases from which the step was planned. */
+  readonly peers: Facts['peers']
   readonly leaseEnd: (assignment: Assignment) => number
   readonly record: KnownRecord
   readonly isCalledOff: () => boolean
@@ -34,6 +37,15 @@ export const newId = ({ clock }: Database): string => String(++clock.nowMs).padS
 export function connectTo({ world, db }: Context, node: NodeId): Database {
   if (!db.reaches(world.database(node))) throw new StepFailure('no answer')
   return world.database(node)
+}
+
+/** Fails if another database has restarted or stopped answering since the step was planned, as `confirmBoots` does. */
+export function confirmPeers({ world, db, peers }: Context): void {
+  if (world.mutant.flaw === 'no second poll') return
+  for (const node of vouchers(peers)) {
+    const peer = world.database(node)
+    if (!db.reaches(peer) || !isSameBoot(peers.get(node), peer.observe(true))) throw new StepFailure(OUTDATED)
+  }
 }
 
 /** Stores the records of some key ranges, and fails if any of them has changed since the step was planned. */

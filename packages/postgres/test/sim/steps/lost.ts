@@ -8,7 +8,7 @@ import type { ActionOf, Promotion } from '../../../src/streams/plan/step.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
 import { isIn, RETENTION_SLOT } from '../database.ts'
 import type { Database, Entry, Row } from '../database.ts'
-import { connectTo, StepFailure, storeCopies } from './context.ts'
+import { confirmPeers, connectTo, StepFailure, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 import { reached } from './streams.ts'
 
@@ -35,6 +35,7 @@ export function list(context: Context, step: ActionOf<'list-lost'>): void {
   const rows = [...skipped, ...wal.slice(from?.lsn ?? Infinity)]
     .flatMap(({ inserted = [], deleted = [] }) => [...inserted, ...deleted])
     .filter((row) => isIn(copy, row))
+  if (world.mutant.flaw !== 'list records no successor') db.recordSuccessor(successor.position)
   storeCopies(context, [listed(step, rows.length > 0)])
   world.ledger.checkList(db, step, rows)
   const named = { ...copy, shard: successor.shard }
@@ -87,7 +88,9 @@ export function save(context: Context, { copy, peer, peerAt, at }: ActionOf<'sav
 }
 
 /** Drops saved rows if their writes are known to be elsewhere, and otherwise leaves them to the operator. */
-export function settle({ world, db }: Context, { shard, at, isKnown }: ActionOf<'settle-saved'>): void {
+export function settle(context: Context, { shard, at, isKnown }: ActionOf<'settle-saved'>): void {
+  const { world, db } = context
+  if (isKnown) confirmPeers(context)
   const { disk } = db
   const settled = disk.lost.filter((entry) => entry.shard === shard && entry.savedAt === at)
   for (const entry of settled) entry.savedAt = undefined

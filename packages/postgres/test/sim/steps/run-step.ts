@@ -4,10 +4,11 @@ import { emptied, stillWhole } from '../../../src/streams/home/home-copy.ts'
 import { handedOver, merged } from '../../../src/streams/news.ts'
 import type { Action, ActionOf } from '../../../src/streams/plan/step.ts'
 import { mayRelease } from '../../../src/streams/plan/synchronous.ts'
+import { reliesOnPeers } from '../../../src/streams/proof/still-held.ts'
 import type { Batch } from '../../../src/streams/schedule.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
 import { RETENTION_SLOT } from '../database.ts'
-import { awaitCopyStart, StepFailure, storeCopies } from './context.ts'
+import { awaitCopyStart, confirmPeers, StepFailure, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 import { list, listReceived, save, settle, unlisted } from './lost.ts'
 import { announce, drain, freeze, lead, removeFenceRows, retire } from './ownerships.ts'
@@ -76,6 +77,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
     for (const position of steps.flatMap(({ successors }) => successors)) context.db.recordSuccessor(position)
     const home = stillWhole(context.local, copies(steps))
     if (home !== undefined) return storeCopies(context, [emptied(context.local, home)])
+    if (reliesOnPeers(context.local, copies(steps))) confirmPeers(context)
     yield* purge(context, copies(steps))
     storeCopies(context, copies(steps).map(keysOf))
   },

@@ -15,8 +15,9 @@ import {
 } from '../../../src/streams/steps/detach.ts'
 import { RETENTION_SLOT } from '../database.ts'
 import type { Database } from '../database.ts'
-import { awaitCopyStart, connectTo, newId, awaitServerTransactions, storeCopies } from './context.ts'
+import { awaitCopyStart, confirmPeers, connectTo, newId, awaitServerTransactions, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
+import { reliesOnPeers } from '../../../src/streams/proof/still-held.ts'
 import { narrow, publish, purge, storeFilter } from './publications.ts'
 
 // The simulated steps that create and drop streams: subscriptions with their slots. A `steady` stream is permanent, a
@@ -37,6 +38,7 @@ export function* makeStream(
   const [name, keys] = [streamName(newId(db), db.node), union(originals)]
   world.ledger.checkNeeded(db, `a ${kind} stream from ${source}`)
   if (!isHome && keys.some((each) => db.rowsOf(each).length > 0)) yield* awaitCopyStart(context, source)
+  if (!isHome && kind !== 'steady' && reliesOnPeers(local, keys)) confirmPeers(context)
   if (isHome) narrow(db, keys)
   else if (kind !== 'steady') yield* purge(context, keys)
   const [other, publication] = [connectTo(context, source), temporaryPublication(name)]
@@ -57,6 +59,7 @@ export function* makeStream(
   }
   yield
   connectTo(context, source)
+  if (isHome && reliesOnPeers(local, keys)) confirmPeers(context)
   const copyOf = ({ start, end, shard, history, position }: FilledCopy): StreamCopy => {
     const copy = { start, end, shard, history, tables, stream: name, source }
     if (kind === 'fetch') return { ...copy, state: 'fetching', position }
