@@ -16,8 +16,24 @@ import type { QualifiedName } from './quoting.ts'
 export interface ShardedTable extends QualifiedName {
   /** The tenant column. Rows where it is NULL are global rows. */
   readonly column: string
-  /** Only in the file: the column of a foreign key to the parent, from which `install` fills the tenant column. */
-  readonly via?: string
+  /**
+   * For a child table, a column of the foreign key to its parent, or a list with one for each possible parent. `install` fills
+   * the tenant column from there. Read it with {@link viaColumns}.
+   */
+  readonly via?: string | readonly string[]
+}
+
+/** A global table whose rows belong to tenants. It has either a tenant `column`, or `via` as a child table has. */
+export interface DirectoryTable extends QualifiedName, Partial<Pick<ShardedTable, 'column' | 'via'>> {}
+
+/** The columns that refer to a table's parents, in the order of the tables file. Empty if it has no `via`. */
+export const viaColumns = ({ via = [] }: { readonly via?: ShardedTable['via'] }): readonly string[] =>
+  typeof via === 'string' ? [via] : via
+
+/** The `via` of a table with these columns. One column is a string, which earlier releases and scripts expect in JSON. */
+export function viaOf(columns: readonly string[]): Pick<ShardedTable, 'via'> {
+  const [first, second] = columns
+  return first === undefined ? {} : { via: second === undefined ? first : columns }
 }
 
 /** What the tables file says. */
@@ -27,8 +43,10 @@ export interface Tables {
   readonly tables: readonly ShardedTable[]
   /** Tables that every region has in full. Meridian compares them, but neither copies nor fences them. */
   readonly shared: readonly QualifiedName[]
-  /** Tables that only the home writes, and that every region has a streamed copy of. */
+  /** Tables that only the home writes, and that every region has a streamed copy of. This includes the directory tables. */
   readonly global?: readonly QualifiedName[]
+  /** Those of the global tables whose rows belong to tenants. */
+  readonly directory?: readonly DirectoryTable[]
   /** Tables that are never copied or compared. */
   readonly local?: readonly QualifiedName[]
   /**
@@ -66,6 +84,7 @@ export const copiedTables = ({
 ]
 
 export const TABLES_MAX = 1_000
+const PARENTS_MAX = 32
 const NAME_BYTES_MAX = 63
 
 const name = z
@@ -87,6 +106,18 @@ const names = z
   .max(TABLES_MAX)
   .nullish()
 
+const viaList = z.preprocess(
+  (via) => (Array.isArray(via) ? (via as unknown[]) : [via]),
+  z
+    .array(name)
+    .min(1, 'name at least one column')
+    .max(PARENTS_MAX)
+    .refine((columns) => new Set(columns).size === columns.length, { error: 'a column is listed twice' }),
+)
+const withTenants = z
+  .array(z.preprocess(expanded, z.strictObject({ ...place, column: name.optional(), via: viaList.optional() })))
+  .max(TABLES_MAX)
+
 /** The schema of the tables file. Names are those of the catalog: case matters, and they have no quotes. */
 export const tablesFile: z.ZodType<Tables> = z
   .strictObject({
@@ -100,10 +131,8 @@ export const tablesFile: z.ZodType<Tables> = z
     }),
     // The tenant column of each table that does not name its own.
     column: name,
-    tables: z
-      .array(z.preprocess(expanded, z.strictObject({ ...place, column: name.optional(), via: name.optional() })))
-      .min(1, 'list at least one table')
-      .max(TABLES_MAX),
+    tables: withTenants.min(1, 'list at least one table'),
+    directory: withTenants.nullish(),
     shared: names,
     global: names,
     local: names,
@@ -116,13 +145,20 @@ export const tablesFile: z.ZodType<Tables> = z
   })
   .transform((file, context) => {
     const seen = new Set<string>()
-    for (const list of ['tables', 'global', 'local', 'shared'] as const) {
+    for (const list of ['tables', 'directory', 'global', 'local', 'shared'] as const) {
       for (const [index, table] of (file[list] ?? []).entries()) {
         if (seen.has(quoteTable(table)))
           context.addIssue({ code: 'custom', path: [list, index], message: `${formatTable(table)} is listed twice` })
         seen.add(quoteTable(table))
       }
     }
+    const directory = (file.directory ?? []).map(({ column, via, ...table }, at): DirectoryTable => {
+      const message = 'a directory table has "column" or "via", and not both'
+      if (column !== undefined && via !== undefined)
+        context.addIssue({ code: 'custom', path: ['directory', at], message })
+      return { ...table, ...(via === undefined ? { column: column ?? file.column } : viaOf(via)) }
+    })
+    const global = [...(file.global ?? []), ...directory.map((table) => ({ schema: table.schema, name: table.name }))]
     const [exempt, include] = [file.claims?.exempt ?? [], file.claims?.include ?? []]
     const exempted = new Set(exempt.map(quoteTable))
     for (const [at, index] of include.entries()) {
@@ -132,13 +168,14 @@ export const tablesFile: z.ZodType<Tables> = z
     }
     return {
       keyspace: file.keyspace,
-      tables: file.tables.map(({ via, ...table }) => ({
+      tables: file.tables.map(({ via = [], ...table }) => ({
         ...table,
         column: table.column ?? file.column,
-        ...(via !== undefined && { via }),
+        ...viaOf(via),
       })),
       shared: file.shared ?? [],
-      ...(file.global && { global: file.global }),
+      ...((file.global ?? directory.length > 0) && { global }),
+      ...(directory.length > 0 && { directory }),
       ...(file.local && { local: file.local }),
       ...(exempt.length + include.length > 0 && { claims: { exempt, include } }),
       ...(file.setting !== undefined && { setting: file.setting }),

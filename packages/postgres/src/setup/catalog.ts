@@ -86,17 +86,21 @@ export interface Relation extends QualifiedName {
   readonly triggers: readonly { readonly name: string; readonly enabled: string; readonly isOurs: boolean }[]
 }
 
-/** How a child table gets its tenant: Meridian fills its tenant column from the parent row, by the foreign key on `column`. */
-export interface Via {
+/** The foreign key that a `via` column of the tables file stands for. */
+export interface ParentKey {
   readonly column: string
   readonly key: ForeignKey
-  readonly parent: Sharded
+  /** Builds the join condition between a row and its parent, from their aliases. */
+  readonly joins: (row: string, parent: string) => string
+}
+
+/** How a child table gets its tenant: Meridian fills its tenant column from the first parent row that has a tenant. */
+export interface Via {
+  readonly parents: readonly (ParentKey & { readonly parent: Sharded })[]
   /** The tenant column as it is now, if it exists. */
   readonly present: Column | undefined
   /** `meridian postgres install` has yet to fill the tenant column, and to set the replica identity. */
   readonly isPending: boolean
-  /** Builds the join condition between a row and its parent, from their aliases. */
-  readonly joins: (row: string, parent: string) => string
 }
 
 /** A tenant table or global table that can be fenced and replicated. */

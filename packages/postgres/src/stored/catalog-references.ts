@@ -1,21 +1,24 @@
-import { recordedColumn } from './sql/child-sql.ts'
+import { recordedColumn } from './sql/kind-sql.ts'
 
 // Keeps the references from Meridian's tables to the system catalogs valid across a dump. A restored database has new OIDs,
 // and its columns have new numbers if their table had a dropped column. A `regclass` is dumped as a name, so it stays right,
 // but only while its relation exists. Otherwise it is dumped as a number, which any restored table may have.
 
 /**
- * Deletes the records of dropped relations, and brings both the names and the numbers of the columns of child tables up to
- * date. Each of the two stands in when the other changes, so neither may stay outdated. It writes only if something has changed.
+ * Deletes the records of dropped relations, and brings both the names and the numbers of the columns of child tables and
+ * directory tables up to date. Each of the two stands in when the other changes, so neither may stay outdated. It writes only if something has changed.
  */
 export const REFRESH_REFERENCES = `do $$ begin
   delete from meridian.local_table where not exists (select from pg_class where oid = relation);
   delete from meridian.materialized_view where not exists (select from pg_class where oid = relation);
-  if to_regclass('meridian.child_table') is null then return; end if;
+  delete from meridian.directory_table where not exists (select from pg_class where oid = relation);
+  update meridian.directory_table stored set (source_column, source_number) = (s.attname, s.attnum)
+    from meridian.directory_table c, lateral ${recordedColumn('source')} s
+    where (c.relation, c.position) = (stored.relation, stored.position) and (c.source_column, c.source_number) <> (s.attname, s.attnum);
   delete from meridian.child_table where not exists (select from pg_class where oid = relation);
   update meridian.child_table stored set (tenant_column, tenant_number, via_column, via_number) = (t.attname, t.attnum, v.attname, v.attnum)
     from meridian.child_table c, lateral ${recordedColumn('tenant')} t, lateral ${recordedColumn('via')} v
-    where c.relation = stored.relation
+    where (c.relation, c.position) = (stored.relation, stored.position)
       and (c.tenant_column, c.tenant_number, c.via_column, c.via_number) <> (t.attname, t.attnum, v.attname, v.attnum);
 end $$`
 

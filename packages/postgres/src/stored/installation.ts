@@ -5,8 +5,9 @@ import type { Database } from '../db/connection.ts'
 import { NO_TENANT } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import type { QualifiedName } from '../db/quoting.ts'
-import { CLAIMS, TOMBSTONES } from '../db/tables-file.ts'
-import type { Tables } from '../db/tables-file.ts'
+import { CLAIMS, TOMBSTONES, viaOf } from '../db/tables-file.ts'
+import type { DirectoryTable, Tables } from '../db/tables-file.ts'
+import { directoryColumnSql, directoryViaSql } from './sql/kind-sql.ts'
 
 // Reads what `meridian postgres install` has recorded in a database: the version of Meridian's schema, and the kind of each
 // application table. Commands and agents call this before they rely on the fence, the triggers that refuse writes to
@@ -17,6 +18,8 @@ import type { Tables } from '../db/tables-file.ts'
 export const SCHEMA_VERSION = 6
 /** The first schema version with local tables, a custom tenant setting, and subscriptions that several ranges share. */
 const SHARED_STREAMS_SCHEMA = 3
+/** The first schema version with directory tables. */
+const DIRECTORY_SCHEMA = 6
 
 export const OUTDATED =
   'has the fence of an earlier Meridian. Run `meridian postgres install` for the databases of all regions'
@@ -36,6 +39,20 @@ const isTombstoneTable = ({ schema, name }: QualifiedName): boolean =>
   schema === TOMBSTONES.schema && name === TOMBSTONES.name
 
 const isClaimTable = ({ schema, name }: QualifiedName): boolean => schema === CLAIMS.schema && name === CLAIMS.name
+
+/** SQL for the directory tables as JSON. A record counts only while its table is global. */
+const DIRECTORY = `(select json_agg(json_build_object('schema', nspname, 'name', relname,
+    'column', ${directoryColumnSql('c.oid')}, 'via', ${directoryViaSql('c.oid')}) order by nspname, relname)
+  from meridian.directory_table join meridian.listed_table using (relation)
+    join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+  where position = 1 and tenant_column = '')`
+
+type StoredDirectoryTable = QualifiedName & { readonly column: string | null; readonly via: string[] | null }
+
+const directoryTableOf = ({ column, via, ...table }: StoredDirectoryTable): DirectoryTable => ({
+  ...table,
+  ...(column === null ? viaOf(via ?? []) : { column }),
+})
 
 /** Undefined if nothing is installed. @throws MeridianError VERSION_MISMATCH if a later version has installed it. */
 export async function findInstallation(db: Database): Promise<Installation | undefined> {
@@ -61,9 +78,10 @@ export async function findInstallation(db: Database): Promise<Installation | und
   const isFirstRelease = head.version < SHARED_STREAMS_SCHEMA
   const [more] = isFirstRelease
     ? []
-    : await rows<{ local: QualifiedName[]; setting: string | null }>(
+    : await rows<{ local: QualifiedName[]; setting: string | null; directory: StoredDirectoryTable[] | null }>(
         db,
         `select (select name from meridian.tenant_setting) as setting,
+           ${head.version < DIRECTORY_SCHEMA ? 'null' : DIRECTORY} as directory,
            coalesce(json_agg(json_build_object('schema', nspname, 'name', relname) order by nspname, relname), '[]') as local
          from meridian.local_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = c.relnamespace`,
       )
@@ -80,6 +98,7 @@ export async function findInstallation(db: Database): Promise<Installation | und
     global: listed.flatMap(({ column, ...table }) =>
       column === NO_TENANT && !isTombstoneTable(table) && !isClaimTable(table) ? [table] : [],
     ),
+    ...(more?.directory && { directory: more.directory.map(directoryTableOf) }),
     ...(listed.some(isTombstoneTable) && { hasTombstones: true }),
     ...(listed.some(isClaimTable) && { hasClaims: true }),
     local: more?.local ?? [],

@@ -35,7 +35,7 @@ export const PRIVATE_RELATIONS = namesIn(`
   agent applied_mixed
   boot burial
   check_tickets checked_delete
-  child_table claim claim_doubt claim_key_place claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at copy_writer
+  claim claim_doubt claim_key_place claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at copy_writer
   course
   drawn
   echo erased_tenant

@@ -11,12 +11,13 @@ import { withInstalledVia } from '../children/find-children.ts'
  * @throws MeridianError as `readInstallation` does
  */
 export async function installedTables(db: Database): Promise<Tables> {
-  const { keyspace, tables, shared, global, local, setting } = await readInstallation(db)
+  const { keyspace, tables, shared, global, directory, local, setting } = await readInstallation(db)
   return {
     keyspace,
     tables: await withInstalledVia(db, tables),
     shared,
     ...(global && { global }),
+    ...(directory && { directory }),
     ...(local && { local }),
     ...(setting !== undefined && { setting }),
   }

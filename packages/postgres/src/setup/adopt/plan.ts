@@ -1,7 +1,7 @@
 import { counted } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
-import { copiedTables } from '../../db/tables-file.ts'
+import { copiedTables, viaColumns } from '../../db/tables-file.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { readRelations } from '../catalog.ts'
 import { check } from '../check/check.ts'
@@ -126,7 +126,11 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
       ...adoption.tables.tables.flatMap(({ name, column, via }) =>
         via === undefined || own?.installed
           ? []
-          : { title: `add ${column} to ${name}, and fill it through ${via}`, sql: [], code: 'via' },
+          : {
+              title: `add ${column} to ${name}, and fill it through ${viaColumns({ via }).join(' or ')}`,
+              sql: [],
+              code: 'via',
+            },
       ),
       ...(serving?.has(member.agent) === true
         ? []

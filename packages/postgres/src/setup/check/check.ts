@@ -10,6 +10,7 @@ import { findInstallation } from '../../stored/installation.ts'
 import { isSame, readRelations } from '../catalog.ts'
 import type { ReplicatedTable, Relation, Sharded } from '../catalog.ts'
 import { findTenantTables, withInstalledVia } from '../children/find-children.ts'
+import { findDirectory } from '../children/find-directory.ts'
 import { unlistedTables } from '../install/unlisted.ts'
 import { childFindings } from './child-findings.ts'
 import { eventTriggerFindings } from './event-trigger-findings.ts'
@@ -193,6 +194,9 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     if (!('severity' in table)) copied.push(table)
   }
   const keyType = sharded[0]?.keyType
+  // A directory table is a global table too, so the loop above has reported one that does not exist.
+  for (const table of await findDirectory(db, relations, { ...file, keyType }))
+    if ('severity' in table && table.code === 'directory') findings.push(table)
   const encoding = await value<string>(db, 'show server_encoding')
   if (keyType === 'text' && encoding !== 'UTF8')
     findings.push(refused('encoding', 'database', `has the encoding ${encoding}. Keys of text need UTF8.`))

@@ -2,8 +2,10 @@ import { counted } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
+import { viaColumns } from '../../db/tables-file.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import type { Sharded } from '../catalog.ts'
+import { parentNames } from '../children/find-children.ts'
 import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
 import { inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -23,11 +25,11 @@ export async function childFindings(
   const [{ tenant, via }, subject] = [table, formatTable(table)]
   if (via === undefined) {
     if (listed?.via === undefined) return []
-    const message = `has no parent by ${listed.via} any more. Name its foreign key with "via". Without one, inserts must name their tenant.`
+    const message = `has no parent by ${viaColumns(listed).join(' or ')} any more. Name its foreign key with "via". Without one, inserts must name their tenant.`
     return [warning('child', subject, message)]
   }
   if (!via.isPending) return []
-  const parent = formatTable(via.parent)
+  const parent = parentNames(via)
   const filling = (from: string): string =>
     via.present === undefined
       ? `install adds the column ${tenant.name}, fills it from ${from}, and keeps it filled. SELECT * then has one more column, and COPY needs a column list.`

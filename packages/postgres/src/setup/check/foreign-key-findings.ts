@@ -130,12 +130,13 @@ export async function foreignKeyFindings(
       if (from === undefined || to === undefined) continue
       if (key.columns.some((column, at) => column === from.tenant.name && key.targetColumns[at] === to.tenant.name))
         continue
-      if (key === from.via?.key && from.via.present === undefined) continue
+      const isVia = from.via?.parents.some((each) => each.key === key) === true
+      if (isVia && from.via?.parents.length === 1 && from.via.present === undefined) continue
       onProgress(`checking the foreign keys of ${subject}`)
       const crossing = await crossingTenant(db, table, key, from, to)
       if (crossing === undefined) {
         // A child table gets its tenant through the key `via`, and Meridian's trigger keeps that key within the tenant.
-        if (key === from.via?.key) continue
+        if (isVia) continue
         const lack = `lacks ${from.tenant.name}. ${KEEP_WITHIN}`
         add(warning('foreign-key', subject, `${key.name} ${lack}`), `that ${lack}`)
       } else

@@ -3,6 +3,7 @@ import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import { announceWriteSql } from '../../stored/own-writes.ts'
+import { viaOf } from '../../db/tables-file.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { compileChildSql, hasCopySql } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, childTriggerSql, HAS_TENANT, OUR_COLUMN } from '../../stored/sql/child-sql.ts'
@@ -11,8 +12,8 @@ import type { Relation, Sharded, Via } from '../catalog.ts'
 import { identityFindings } from '../check/identity-findings.ts'
 import { readPublications } from '../check/publications.ts'
 import type { Step } from '../install/steps.ts'
-import { findTenantTables, withInstalledVia } from './find-children.ts'
-import { ofParent } from './tenant-of.ts'
+import { findTenantTables, parentNames, withInstalledVia } from './find-children.ts'
+import { ofParents } from './tenant-of.ts'
 
 // Plans how `install` and schema changes give a child table its tenant column while the application runs. A child, such as
 // `order_items`, belongs to a tenant only through a foreign key (`via`) to its parent, but a publication's row filter needs
@@ -51,7 +52,8 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
         steps.push(...leaves.map((leaf) => fillStep(table, via, leaf)), ...(tenant.notNull ? notNullSteps(table) : []))
       steps.push(...(await identitySteps(db, table)))
     }
-    plans.push({ table: { schema, name, column: tenant.name, via: via.column }, steps, isNullable: !tenant.notNull })
+    const columns = via.parents.map(({ column }) => column)
+    plans.push({ table: { schema, name, column: tenant.name, ...viaOf(columns) }, steps, isNullable: !tenant.notNull })
   }
   return plans
 }
@@ -62,7 +64,7 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
  * @param hasOwnFunction whether the table already has its own compiled copy of the trigger function
  */
 function linkStep(table: Sharded, via: Via, hasOwnFunction: boolean): Step {
-  const [name, { tenant }, { parent }] = [quoteTable(table), table, via]
+  const [name, { tenant }] = [quoteTable(table), table]
   const changes = [
     ...(via.present === undefined
       ? [
@@ -74,15 +76,18 @@ function linkStep(table: Sharded, via: Via, hasOwnFunction: boolean): Step {
       (missing) => childTriggerSql(table)[missing],
     ),
   ]
-  const record = `delete from meridian.child_table where relation = ${quoteText(name)}::regclass;
-insert into meridian.child_table
+  const records = via.parents.map(
+    ({ column, key, parent }, at) => `insert into meridian.child_table
   select attrelid, t.attname, t.attnum, v.attname, v.attnum, ${quoteText(quoteTable(parent))}, ${quoteText(parent.tenant.name)},
-    ${via.key.columns.length > 1}
+    ${key.columns.length > 1}, ${at + 1}
   from pg_attribute t join pg_attribute v using (attrelid)
-  where attrelid = ${quoteText(name)}::regclass and t.attname = ${quoteText(tenant.name)} and v.attname = ${quoteText(via.column)};
+  where attrelid = ${quoteText(name)}::regclass and t.attname = ${quoteText(tenant.name)} and v.attname = ${quoteText(column)};`,
+  )
+  const record = `delete from meridian.child_table where relation = ${quoteText(name)}::regclass;
+${records.join('\n')}
 ${compileChildSql(table)};`
   return {
-    title: `give ${formatTable(table)} the tenant of ${formatTable(parent)}`,
+    title: `give ${formatTable(table)} the tenant of ${parentNames(via)}`,
     sql: [...changes, record].join(';\n'),
     ...((changes.length > 0 || !hasOwnFunction) && { locks: name }),
   }
@@ -94,7 +99,7 @@ ${compileChildSql(table)};`
  */
 function fillStep({ tenant }: Sharded, via: Via, leaf: Relation): Step {
   const [name, column] = [quoteTable(leaf), quoteName(tenant.name)]
-  const inherited = ofParent(via, 'c', `c_.${quoteName(via.parent.tenant.name)}`)
+  const inherited = ofParents(via.parents, 'c', ({ parent }, alias) => `${alias}.${quoteName(parent.tenant.name)}`)
   const title = `fill ${formatTable(leaf)}.${tenant.name}`
   const update = `set local session_replication_role = replica; set local meridian.ddl = on;
 ${announceWriteSql('migration')};

@@ -5,16 +5,19 @@ import type { Database } from '../../db/connection.ts'
 import { findPostgres } from '../../db/local/programs.ts'
 import { tablesFile } from '../../db/tables-file.ts'
 import type { Tables } from '../../db/tables-file.ts'
+import { REFRESH_REFERENCES } from '../../stored/catalog-references.ts'
 import { startPostgres } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
+import { installedTables } from '../adopt/installed-tables.ts'
 import { check } from '../check/check.ts'
 import { install, installSteps } from '../install/install.ts'
 import { uninstall } from '../install/uninstall.ts'
+import { readDirectory } from './find-directory.ts'
 
 // Tests child tables: `install` gives them a tenant column, which triggers fill from the parent row of the foreign key `via`.
 
-const file = (tables: readonly unknown[]): Tables =>
-  tablesFile.parse({ keyspace: 'shop', column: 't', tables, setting: 'app.tenant' })
+const file = (tables: readonly unknown[], more: object = {}): Tables =>
+  tablesFile.parse({ keyspace: 'shop', column: 't', tables, setting: 'app.tenant', ...more })
 /** The findings of `check`, without the warning that two regions could take the same id: these tests choose their own ids. */
 const found = async (db: Database, tables?: Tables): Promise<string[]> =>
   ((await check([db], tables)).databases[0]?.findings ?? [])
@@ -181,6 +184,41 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
     await writing
     await db.query('drop view public.seen')
     expect(await value(db, shape)).toBe(before)
+  })
+
+  it('may be in the directory, where they get no column, and are global tables that know their tenant', async () => {
+    const database = await server.createDatabase(
+      'directory',
+      `${SHOP}; create table teams (id int primary key, t bigint, label text); insert into teams values (1, 7), (2, null);
+       create table seats (id int primary key, team int references teams, "o'r" int references orders);
+       insert into seats values (1, 1, null), (2, 2, 3), (3, 2, null)`,
+    )
+    const db = await database.connect()
+    const fileWith = (...directory: unknown[]): Tables => file(TABLES.tables, { directory })
+    for (const wrong of [{ column: 'none' }, { column: 'label' }, { via: 'id' }])
+      expect(await found(db, fileWith({ name: 'teams', ...wrong }, { name: 'seats', via: 'team' }))).toEqual(
+        expect.arrayContaining(['refused directory teams', 'refused directory seats']),
+      )
+    expect(() => fileWith({ name: 'seats', via: 'team', column: 't' })).toThrow('not both')
+    expect(() => file(['orders'], { directory: ['teams'], global: ['teams'] })).toThrow('listed twice')
+
+    const tables = fileWith({ name: 'seats', via: ['team', "o'r"] }, 'teams')
+    expect((await found(db, tables)).filter((each) => each.startsWith('refused'))).toEqual([])
+    await install(db, tables, OPTIONS)
+    expect(await installedTables(db)).toMatchObject({ directory: tables.directory, global: tables.global })
+    await db.query('alter table public.teams rename t to org; alter table public.seats rename team to crew')
+    const tenants = async (): Promise<unknown[]> => {
+      const all = []
+      for (const { name, tenantSql } of await readDirectory(db, await installedTables(db)))
+        all.push(await value(db, `select json_agg(${tenantSql('r')} order by id)::text from public.${name} r`))
+      return all
+    }
+    expect(await tenants()).toEqual(['[7, null]', '[7, 2, null]'])
+    await db.query(`${REFRESH_REFERENCES}; alter table public.teams drop org`)
+    await expect(tenants()).rejects.toThrow('teams has no column org')
+    await install(db, file(TABLES.tables, { global: ['seats', 'teams'] }), OPTIONS)
+    expect(await tenants()).toEqual([])
+    await uninstall(db)
   })
 
   it('are refused without a parent, and with rows that reach another tenant or none', async () => {

@@ -1,19 +1,24 @@
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { formatTable, quoteName } from '../../db/quoting.ts'
+import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
+import { viaColumns, viaOf } from '../../db/tables-file.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
-import { OUR_COLUMN, recordedColumn } from '../../stored/sql/child-sql.ts'
+import { OUR_COLUMN } from '../../stored/sql/child-sql.ts'
+import { recordedColumn } from '../../stored/sql/kind-sql.ts'
 import { isSame, WITH_PARTITIONS } from '../catalog.ts'
-import type { Column, ReplicatedTable, ForeignKey, Relation, Sharded } from '../catalog.ts'
+import type { Column, ReplicatedTable, Relation, Sharded, Via } from '../catalog.ts'
 import { refused } from '../check/finding.ts'
 import type { Finding } from '../check/finding.ts'
 import { findReplicatedTable, findSharded } from '../check/table-findings.ts'
+import { keysTo, readParentKey } from './parent-keys.ts'
 
 // Resolves the tenant tables that the user's tables file lists, for `check` and `install`. A child table, such as
 // `order_items`, names a foreign key column as `via`. `install` gives it a tenant column, which is filled from the parent
-// row. The parent may be a child too.
+// row. The parent may be a child too. A table such as `addresses` may list several columns, one for each possible parent.
+
+type Parent = Via['parents'][number]
 
 /** Adds to each listed table the `via` that is recorded in the database, unless the tables file gives one. */
 export async function withInstalledVia(
@@ -21,13 +26,15 @@ export async function withInstalledVia(
   tables: readonly ShardedTable[],
 ): Promise<readonly ShardedTable[]> {
   if (!(await value(db, `select to_regclass('meridian.child_table')`))) return tables
-  const installed = await rows<QualifiedName & { via: string }>(
+  // `position` is read through JSON, because a database that has yet to be upgraded from 0.7.0 lacks that column.
+  const installed = await rows<QualifiedName & { via: string[] }>(
     db,
-    `select nspname as schema, relname as name, v.attname as via
+    `select nspname as schema, relname as name, array_agg(v.attname::text order by to_jsonb(c) -> 'position') as via
      from meridian.child_table c join pg_class r on r.oid = relation join pg_namespace n on n.oid = relnamespace,
-       lateral ${recordedColumn('via')} v`,
+       lateral ${recordedColumn('via')} v
+     group by 1, 2`,
   )
-  return tables.map((table) => ({ ...installed.find((each) => isSame(each, table)), ...table }))
+  return tables.map((table) => ({ ...viaOf(installed.find((each) => isSame(each, table))?.via ?? []), ...table }))
 }
 
 /** Each listed table as `install` will leave it, or why it cannot be sharded. Parents come before their children. */
@@ -37,38 +44,47 @@ export async function findTenantTables(
   tables: readonly ShardedTable[],
 ): Promise<(Sharded | Finding)[]> {
   const found = new Map<ShardedTable, Sharded | Finding>()
-  const parentOf = ({ target }: ForeignKey): ShardedTable | undefined => {
-    const root = relations.find((each) => isSame(each, target))?.root ?? target
-    return tables.find((each) => isSame(each, root))
-  }
   const find = async (listed: ShardedTable, path: readonly ShardedTable[]): Promise<Sharded | Finding> => {
     const table = found.get(listed) ?? (await judge(listed, [...path, listed]))
     found.set(listed, table)
     return table
   }
   const judge = async (listed: ShardedTable, path: readonly ShardedTable[]): Promise<Sharded | Finding> => {
-    const { via } = listed
     const table = findReplicatedTable(relations, listed)
-    if (via === undefined || 'severity' in table) return findSharded(relations, listed)
-    // An installed child is not refused, because a migration may have dropped its key or its parent. It keeps its tenant column.
-    const refuse = (message: string): Sharded | Finding =>
-      wasInstalled(table) ? findSharded(relations, listed) : refused('child', formatTable(table), message)
-    if (via === listed.column) return refuse(`has ${via} as its tenant column, so it needs no "via".`)
-    const [key] = table.foreignKeys
-      .filter((each) => each.columns.includes(via) && parentOf(each) !== undefined)
-      .toSorted((a, b) => a.columns.length - b.columns.length)
-    const listedParent = key && parentOf(key)
-    if (key === undefined || listedParent === undefined) {
-      const others = table.foreignKeys.filter(parentOf).flatMap(({ columns }) => columns)
-      const advice =
-        others.length > 0 ? `It has one on: ${others.join(', ')}.` : 'Add one, or list the table as global.'
-      return refuse(`has no foreign key on ${via} to a table under "tables". ${advice}`)
+    if (listed.via === undefined || 'severity' in table) return findSharded(relations, listed)
+    if (viaColumns(listed).length > 1) return refused('child', formatTable(table), 'has several parents. Name one.')
+    const parents: Parent[] = []
+    for (const via of viaColumns(listed)) {
+      const parent = await parentBy(table, listed, via, path)
+      if (typeof parent !== 'string') parents.push(parent)
+      // An installed child is not refused, because a migration may have dropped its key or its parent. It keeps its tenant column.
+      else if (!wasInstalled(table)) return refused('child', formatTable(table), parent)
     }
-    if (path.includes(listedParent))
-      return refuse(`is its own parent by ${via}. Name a foreign key that leads to a table with a tenant column.`)
-    const parent = await find(listedParent, path)
-    if ('severity' in parent) return refuse(`gets its tenant from ${formatTable(listedParent)}, which is refused.`)
-    return childOf(db, table, listed, { column: via, key, parent })
+    return parents.length === 0 ? findSharded(relations, listed) : childOf(db, table, listed, parents)
+  }
+  /** The parent to which the column `via` refers, or why there is none. */
+  const parentBy = async (
+    table: Relation,
+    listed: ShardedTable,
+    via: string,
+    path: readonly ShardedTable[],
+  ): Promise<Parent | string> => {
+    if (via === listed.column) return `has ${via} as its tenant column, so it needs no "via".`
+    const keys = keysTo(relations, table, tables)
+    const { key, target } = keys.find((each) => each.key.columns.includes(via)) ?? {}
+    if (key === undefined || target === undefined) {
+      const others = keys.flatMap((each) => each.key.columns)
+      const advice =
+        others.length > 0
+          ? `It has one on: ${others.join(', ')}.`
+          : 'Add one, or list the table under "directory" or "global".'
+      return `has no foreign key on ${via} to a table under "tables". ${advice}`
+    }
+    if (path.includes(target))
+      return `is its own parent by ${via}. Name a foreign key that leads to a table with a tenant column.`
+    const parent = await find(target, path)
+    if ('severity' in parent) return `gets its tenant from ${formatTable(target)}, which is refused.`
+    return { ...(await readParentKey(db, table, via, key)), parent }
   }
   for (const listed of tables) await find(listed, [])
   return [...found.values()]
@@ -77,30 +93,32 @@ export async function findTenantTables(
 /** Whether `install` has finished this table, and given it the triggers that refuse writes in the wrong region. */
 const wasInstalled = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
 
+/** The types of tenant columns. Among the parents' types, the last one can hold the tenants of all. */
+const BY_WIDTH: readonly (string | null)[] = ['int2', 'int4', 'int8', 'varchar', 'text']
+
 /** Describes a child table with the tenant column that it will have. A column comment marks a column that `install` has added. */
 async function childOf(
   db: Database,
   table: ReplicatedTable,
   listed: ShardedTable,
-  link: { column: string; key: ForeignKey; parent: Sharded },
+  parents: readonly Parent[],
 ): Promise<Sharded | Finding> {
-  const { key, parent } = link
-  const [{ operators, isMarked } = { operators: [], isMarked: false }] = await rows<{
-    operators: string[]
-    isMarked: boolean
-  }>(
+  const isMarked = await value<boolean>(
     db,
-    `select array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
-                  from unnest(conpfeqop) with ordinality u (id, place) join pg_operator o on o.oid = id order by place) as operators,
-            exists (select from pg_attribute where attrelid = conrelid and attname = $4 and col_description(attrelid, attnum) = $5) as "isMarked"
-     from pg_constraint where conrelid in ${WITH_PARTITIONS} and conname = $3 and conparentid = 0`,
-    [table.schema, table.name, key.name, listed.column, OUR_COLUMN],
+    `select exists (select from pg_attribute
+       where attrelid in ${WITH_PARTITIONS} and attname = $3 and col_description(attrelid, attnum) = $4)`,
+    [table.schema, table.name, listed.column, OUR_COLUMN],
   )
   const [present, isPending] = [table.columns.find(({ name }) => name === listed.column), !wasInstalled(table)]
-  const notNull =
-    parent.tenant.notNull && table.columns.every((each) => each.notNull || !key.columns.includes(each.name))
+  const notNull = parents.some(
+    ({ key, parent }) =>
+      parent.tenant.notNull && table.columns.every((each) => each.notNull || !key.columns.includes(each.name)),
+  )
+  const widest = parents
+    .map(({ parent }) => parent.tenant)
+    .reduce((a, b) => (BY_WIDTH.indexOf(b.builtIn) > BY_WIDTH.indexOf(a.builtIn) ? b : a))
   const added: Column = {
-    ...parent.tenant,
+    ...widest,
     name: listed.column,
     notNull,
     isFixed: false,
@@ -108,13 +126,13 @@ async function childOf(
     sequence: null,
   }
   // A column of the application stays as it is.
-  const tenant = present === undefined || (isMarked && isPending && !present.notNull) ? added : present
+  const tenant = present === undefined || (isMarked === true && isPending && !present.notNull) ? added : present
   const planned = { ...table, columns: [...table.columns.filter((each) => each !== present), tenant] }
   const sharded = findSharded([planned, ...table.partitions], listed)
   if ('severity' in sharded) return sharded
-  const names = (row: string, other: string): string[] =>
-    key.columns.map(
-      (name, at) => `${other}.${quoteName(key.targetColumns[at] ?? '')} ${operators[at]} ${row}.${quoteName(name)}`,
-    )
-  return { ...sharded, via: { ...link, present, isPending, joins: (row, other) => names(row, other).join(' and ') } }
+  return { ...sharded, via: { parents, present, isPending } }
 }
+
+/** The names of a child's parent tables, for a message: `carts or bills`. */
+export const parentNames = ({ parents }: Via): string =>
+  [...new Set(parents.map(({ parent }) => formatTable(parent)))].join(' or ')

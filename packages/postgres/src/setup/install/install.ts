@@ -24,6 +24,7 @@ import { GRANTS_SQL, PRIVILEGES_SQL } from '../../stored/privileges.ts'
 import { COMPILE_CHILDREN } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
 import { GUARD_TRIGGERS, guardTriggerSql } from '../../stored/sql/guard-sql.ts'
+import { recordDirectorySql } from '../../stored/sql/kind-sql.ts'
 import { MISSING_GUARDS, TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import { childPlans } from '../children/child-steps.ts'
 import { ddlGuardStep } from './ddl-guard.ts'
@@ -166,6 +167,7 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     title: 'record the tables',
     sql: `${forgetTableStates}${storeChoices}delete from meridian.listed_table;
 insert into meridian.listed_table values ${listed.join(', ')};
+${['delete from meridian.directory_table;', ...(file.directory ?? []).map(recordDirectorySql)].join('\n')}
 delete from meridian.local_table;
 insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTable))}::regclass;
 delete from meridian.tenant_setting;

@@ -4,6 +4,7 @@ import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { raiseSql } from '../refusals.ts'
+import { KIND_SQL } from '../sql/kind-sql.ts'
 import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
 import { admitCopiesSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
@@ -87,7 +88,7 @@ create table if not exists meridian.installation (
 );
 -- The tenant column of a global table is empty, and that of a shared one NULL.
 create table if not exists meridian.listed_table (relation regclass primary key, tenant_column name);
-create table if not exists meridian.local_table (relation regclass primary key);
+create table if not exists meridian.local_table (relation regclass primary key);${KIND_SQL}
 -- The application's own name for meridian.key, if it has one.
 create table if not exists meridian.tenant_setting (name text primary key);
 create table if not exists meridian.shard (

@@ -1,6 +1,9 @@
 import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { childCompileSql, COMPILED_MARK, FOLLOW_OPTIONS } from './child-compile-sql.ts'
+import { recordedColumn } from './kind-sql.ts'
+
+export { recordedColumn }
 
 // Meridian routes and replicates rows by a tenant column. A child table, such as `order_items`, belongs to a tenant only
 // through a foreign key column (`via`) to its parent, such as `orders`. `install` adds the tenant column to it, and these
@@ -21,12 +24,6 @@ export const childTriggerSql = (table: QualifiedName): Record<(typeof CHILD_TRIG
     for each row when (current_setting('meridian.parent_due', true) = 'on') execute function meridian.follow_parent()`,
 })
 
-/** SQL for a recorded column of the child `c`. Both are tried: its number survives a renaming, and its name a dump. */
-export const recordedColumn = (role: 'tenant' | 'via'): string => `(
-  select attname, attnum, attnotnull from pg_attribute
-  where attrelid = c.relation and not attisdropped and (attname = c.${role}_column or attnum = c.${role}_number)
-  order by attname = c.${role}_column desc limit 1)`
-
 const CHILDREN = `meridian.child_table c, lateral ${recordedColumn('tenant')} t, lateral ${recordedColumn('via')} v`
 
 const operatorOf = (oid: string): string =>
@@ -40,7 +37,7 @@ const ALL_READ_ALL = `not exists (select from meridian.filter group by reader
   having not bool_or(json_array_length(keys) = 1 and keys::text !~ '"(start|end)": *"[^"]'))`
 
 /**
- * The tables and functions that give child rows the tenant of their parents. The script is idempotent.
+ * The functions that give child rows the tenant of their parents. The script is idempotent.
  *
  * `follow_parent` finds the foreign key in the catalog for each row that its generated fast path does not settle. So no
  * object of Meridian depends on the key or the parent, and migrations can rename or drop them.
@@ -49,17 +46,6 @@ const ALL_READ_ALL = `not exists (select from meridian.filter group by reader
  * therefore acts only for the tables in `meridian.child_table`.
  */
 export const CHILD_SQL = `
-create table if not exists meridian.child_table (
-  relation regclass primary key,
-  tenant_column name not null,
-  tenant_number smallint not null,
-  via_column name not null,
-  via_number smallint not null,
-  parent regclass not null,
-  parent_column name not null,
-  -- The foreign key has more columns than via.
-  is_composite boolean not null
-);
 delete from meridian.child_table where not exists (select from pg_class where oid = relation);
 
 -- The foreign key of a child, with SQL about the parent p. "matches" compares p with the child row that is named, and "is_given" with a parent $1.

@@ -45,7 +45,7 @@ export const INPUTS = {
         `pg_proc where oid > 16383 and prorettype in ('trigger'::regtype, 'event_trigger'::regtype)`,
         `pg_depend where refclassid = 'pg_extension'::regclass and classid = 'pg_class'::regclass`,
         ...['attrdef', 'sequence', 'namespace', 'database', 'event_trigger'].map((name) => `pg_${name}`),
-        ...['installation', 'local_table', 'filter', 'stream'].map((name) => `meridian.${name}`),
+        ...['installation', 'local_table', 'directory_table', 'filter', 'stream'].map((name) => `meridian.${name}`),
       ),
       ...ROLE_RIGHTS,
     ),
