@@ -18,7 +18,7 @@ const LONG_PARTS = {
   unit: [`${FOLDERS}/**/*.long.test.ts`],
   int: [`${FOLDERS}/**/*.long.int.test.ts`, 'tests/long/int/*.test.ts'],
   timed: ['tests/long/{timed,hosts}/*.test.ts'],
-  postgres: ['tests/long/postgres/*.test.ts'],
+  postgres: ['tests/long/{postgres,applications}/*.test.ts'],
   quiet: ['tests/long/quiet/*.test.ts'],
   kubernetes: ['tests/long/kubernetes/*.test.ts'],
 }

@@ -86,9 +86,9 @@ export const obtainPgBouncer = async (): Promise<Env> => envOf(await fromDebian(
 /** `pgbackrest` */
 export const obtainPgBackRest = async (): Promise<Env> => envOf(await fromDebian('pgbackrest'))
 
-const pathWith = (...folders: string[]): string => [...folders, process.env['PATH']].join(':')
+export const pathWith = (...folders: string[]): string => [...folders, process.env['PATH']].join(':')
 
-async function envOf(root: string): Promise<Env> {
+export async function envOf(root: string): Promise<Env> {
   const libraries = await readdir(join(root, 'usr/lib')).catch(() => [])
   return {
     PATH: pathWith(join(root, 'usr/bin'), join(root, 'usr/sbin')),
@@ -97,7 +97,7 @@ async function envOf(root: string): Promise<Env> {
 }
 
 /** Unpacks these packages, and what they need and this machine lacks. The release of Debian decides their versions. */
-const fromDebian = (...packages: string[]): Promise<string> =>
+export const fromDebian = (...packages: string[]): Promise<string> =>
   cached(`debian-${packages.join('-')}`, async (to) => {
     // Package lists of its own, for a machine that never ran `apt-get update`.
     const apt = join(to, 'apt')
@@ -111,7 +111,8 @@ const fromDebian = (...packages: string[]): Promise<string> =>
     await rm(apt, { recursive: true })
   })
 
-async function cached(name: string, fill: (to: string) => Promise<unknown>): Promise<string> {
+/** @returns a folder of the cache. `fill` runs only if the cache lacks it, in a folder that is renamed afterwards */
+export async function cached(name: string, fill: (to: string) => Promise<unknown>): Promise<string> {
   const folder = join(CACHE, name)
   if (existsSync(folder)) return folder
   await mkdir(dirname(folder), { recursive: true })

@@ -1,0 +1,191 @@
+import { isDeepStrictEqual } from 'node:util'
+import { tempDir, waitFor } from '@meridian/testkit'
+import { messageOf } from '@meridian/topology'
+import { expect } from 'vitest'
+import { meridianProcess } from '../../meridian-process.ts'
+import { Browser } from './browser.ts'
+import { startInstance, startPlain } from './instance.ts'
+import type { Instance } from './instance.ts'
+import { readTables, TourLab, withoutDirectory } from './tour-lab.ts'
+import type { Region } from './tour-lab.ts'
+import { SITUATIONS, TENANTS } from './tour.ts'
+import type { Situation, Step, Tenant, Tour, Visit } from './tour.ts'
+
+/** The limit of a test that plays a tour, which may first have to build the application. */
+export const TOUR_MS_MAX = 3_600_000
+
+const REGION_OF = { america: 'us-east', europe: 'eu-west' } as const satisfies Record<Tenant, Region>
+
+/** The user of one tenant at one instance. */
+interface User {
+  readonly tenant: Tenant
+  readonly site: Instance
+  readonly browser: Browser
+  /** What the seed has noted. */
+  readonly notes: Map<string, string>
+}
+
+interface Seeded {
+  readonly key: string
+  readonly user: User
+}
+
+interface Outcome {
+  /** As in `Tour.failing`. */
+  readonly name: string
+  readonly result: 'works' | 'fails' | 'is wrong'
+  /** Only for the American pages. */
+  readonly crossings?: readonly string[]
+}
+
+/** Plays two rounds for each tenant without Meridian, and prints the answers and the tables file that `inspect` proposes. */
+export async function playOnPlainPostgres(tour: Tour): Promise<void> {
+  await using stack = new AsyncDisposableStack()
+  const plain = await startPlain(stack, tour)
+  const seeded = await seed(tour, plain)
+  for (const round of [1, 2])
+    for (const { user } of seeded) {
+      const visit = visitOf(user, round)
+      for (const step of tour.steps)
+        say(`${visit.tag}: ${step.name}: ${JSON.stringify(await explained(plain, () => step.play(visit)))}`)
+    }
+  const args = ['inspect', plain.source, '--tenant', tour.tenant, '--keyspace', tour.name]
+  const { out, err } = await meridianProcess(plain.folder, 'postgres', ...args)
+  say(`${args.join(' ')}\n${out}${err}`)
+}
+
+/**
+ * Plays the tour in each situation, with an instance in us-east and one in eu-west, and prints the counts and the product's advice.
+ * It fails for a wrong answer, and for a row that has left its region. With the whole tables file, it also fails for a step that
+ * does not work, unless the tour lists it.
+ */
+export async function playInRegions(tour: Tour, { directory }: { directory: boolean }): Promise<void> {
+  await using stack = new AsyncDisposableStack()
+  const plain = await startPlain(stack, tour)
+  const seeded = await seed(tour, plain)
+  const tables = await readTables(tour.tables)
+  const lab = await TourLab.start(stack, plain.source, directory ? tables : withoutDirectory(tables))
+  const { path: folder } = stack.use(await tempDir('meridian-tour-'))
+  const users = new Map<Tenant, User>()
+  for (const { user } of seeded) {
+    const site = await startInstance(stack, tour, lab.proxy(REGION_OF[user.tenant]), folder)
+    users.set(user.tenant, { ...user, site, browser: user.browser.at(site.port) })
+  }
+
+  const counts: string[] = []
+  for (const [at, situation] of SITUATIONS.entries()) {
+    await enter(lab, situation, seeded)
+    const outcomes: Outcome[] = []
+    for (const { user: oracle } of seeded) {
+      if (situation === 'cut off' && oracle.tenant === 'europe') continue
+      const user = users.get(oracle.tenant) ?? expect.unreachable()
+      const visits = [visitOf(user, at + 1), visitOf(oracle, at + 1)] as const
+      for (const step of tour.steps) outcomes.push(await compare(lab, step, user.site, ...visits))
+    }
+    counts.push(`${situation}: ${countsOf(outcomes)}`)
+    say(`${tour.name}, ${counts.at(-1)}`)
+
+    const named = (result: Outcome['result']): string[] =>
+      outcomes.flatMap((outcome) => (outcome.result === result ? outcome.name : []))
+    expect.soft(named('is wrong'), `wrong answers, ${situation}`).toEqual([])
+    const unexpected = named('fails').filter((name) => tour.failing[situation]?.includes(name) !== true)
+    if (directory) expect.soft(unexpected, `steps that fail, ${situation}`).toEqual([])
+    for (const { key, user } of seeded) {
+      if (at < SITUATIONS.indexOf(user.tenant === 'europe' ? 'restricted' : 'both restricted')) continue
+      const leaks = await lab.leaks(REGION_OF[user.tenant], key, secretOf(user.tenant))
+      expect.soft(leaks, `rows of ${user.tenant} in other regions, ${situation}`).toEqual([])
+    }
+  }
+  say([`${tour.name} ${tour.version}, ${directory ? 'whole tables file' : 'no directory'}`, ...counts].join('\n  '))
+}
+
+async function seed(tour: Tour, site: Instance): Promise<Seeded[]> {
+  const seeded: Seeded[] = []
+  for (const tenant of TENANTS) {
+    const user = { tenant, site, browser: new Browser(site.port), notes: new Map<string, string>() }
+    seeded.push({ user, key: await explained(site, () => tour.seed(visitOf(user, 0, user.notes))) })
+  }
+  return seeded
+}
+
+async function enter(lab: TourLab, situation: Situation, seeded: readonly Seeded[]): Promise<void> {
+  const tenant = situation === 'both restricted' ? 'america' : 'europe'
+  const { key } = seeded.find(({ user }) => user.tenant === tenant) ?? expect.unreachable()
+  if (situation === 'cut off') {
+    say(await lab.command(['lab', 'cut', 'eu-west']))
+    await waitFor('us-east misses eu-west', async () => !(await lab.reaches('us-east', key)), { timeoutMs: 120_000 })
+    return
+  }
+  const change = ['tenant', situation === 'moved' ? 'move' : 'restrict', `${lab.keyspace}/${key}`]
+  const args = [...change, '--to', REGION_OF[tenant]]
+  say(`${args.join(' ')} --dry-run\n${await lab.command([...args, '--dry-run'], 'any')}`)
+  await lab.command([...args, '--force'])
+  await waitFor('the tenant is served', () => lab.reaches(REGION_OF[tenant], key), { timeoutMs: 120_000 })
+}
+
+/** The oracle skips a step that has failed, so that both databases keep the same rows. */
+async function compare(lab: TourLab, step: Step, site: Instance, visit: Visit, oracle: Visit): Promise<Outcome> {
+  const name = `${visit.tenant}: ${step.name}`
+  let played: { answer: unknown } | { error: unknown } = { error: 'it was not played' }
+  const play = async (): Promise<void> => {
+    played = await explained(site, () => step.play(visit)).then(
+      (answer) => ({ answer }),
+      (error: unknown) => ({ error }),
+    )
+  }
+  const isCounted = step.isPage === true && visit.tenant === 'america'
+  const counted = isCounted ? { crossings: await lab.crossings('us-east', play) } : (await play(), {})
+  for (const statement of new Set(counted.crossings)) say(`${name} crosses: ${statement}`)
+  if (!('answer' in played)) {
+    say(`${name} fails: ${messageOf(played.error)}`)
+    return { name, result: 'fails', ...counted }
+  }
+  const expected = await step.play(oracle).catch((error: unknown) => `an error: ${messageOf(error)}`)
+  if (isDeepStrictEqual(played.answer, expected)) return { name, result: 'works', ...counted }
+  say(`${name} is wrong: ${JSON.stringify(played.answer)}\n  plain PostgreSQL: ${JSON.stringify(expected)}`)
+  return { name, result: 'is wrong', ...counted }
+}
+
+function countsOf(outcomes: readonly Outcome[]): string {
+  const working = outcomes.filter(({ result }) => result === 'works')
+  const pages = outcomes.flatMap(({ crossings, result }) => (crossings === undefined ? [] : { crossings, result }))
+  const crossing = pages.filter(({ crossings }) => crossings.length > 0)
+  const failing = pages.filter(({ crossings, result }) => crossings.length === 0 && result !== 'works')
+  return (
+    `${working.length} of ${outcomes.length} steps work; of ${pages.length} American pages, ${crossing.length} cross the WAN ` +
+    `with ${crossing.flatMap(({ crossings }) => crossings).length} statements, and ${failing.length} others fail`
+  )
+}
+
+const secretOf = (tenant: Tenant): string => `secretof${tenant}`
+
+function visitOf({ tenant, site, browser, notes: seeded }: User, round: number, notes = new Map(seeded)): Visit {
+  return {
+    site,
+    tenant,
+    browser,
+    tag: `${tenant}${round}`,
+    secret: secretOf(tenant),
+    note: (name, value) => void notes.set(name, value),
+    noted(name) {
+      const value = notes.get(name)
+      if (value === undefined) throw new Error(`no earlier step has noted "${name}"`)
+      return value
+    },
+  }
+}
+
+/** Adds the errors that the web server has logged meanwhile to a failure of the work. */
+async function explained<T>(site: Instance, work: () => Promise<T>): Promise<T> {
+  const before = site.logs().slice(-500)
+  try {
+    return await work()
+  } catch (error) {
+    const logged = before === '' ? site.logs() : (site.logs().split(before).at(-1) ?? '')
+    const errors = new Set(logged.match(/^\S.*(error|exception|hint|detail).*/gim)?.map((line) => line.slice(0, 600)))
+    throw new Error([messageOf(error).slice(-1_500), ...[...errors].slice(0, 8)].join('\n    '), { cause: error })
+  }
+}
+
+/** The test runner would hold `console.log` back, and a tour takes minutes. */
+const say = (text: string): void => void process.stdout.write(`[${new Date().toISOString().slice(11, 19)}] ${text}\n`)
