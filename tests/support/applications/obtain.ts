@@ -68,8 +68,10 @@ export async function obtainGoose(): Promise<Env> {
 }
 
 /** `ruby` with ActiveRecord and pg. */
-export async function obtainRuby(): Promise<Env> {
-  const root = await fromDebian('ruby', 'ruby-activerecord', 'ruby-pg')
+export const obtainRuby = async (): Promise<Env> => rubyEnvOf(await fromDebian('ruby', 'ruby-activerecord', 'ruby-pg'))
+
+/** For Ruby and its gems, unpacked from Debian's packages into this folder. */
+export async function rubyEnvOf(root: string): Promise<Env> {
   const found = await readdir(root, { recursive: true })
   const folders = (pattern: RegExp): string =>
     found.flatMap((path) => (pattern.test(path) ? join(root, path) : [])).join(':')
@@ -88,7 +90,7 @@ export const obtainPgBackRest = async (): Promise<Env> => envOf(await fromDebian
 
 export const pathWith = (...folders: string[]): string => [...folders, process.env['PATH']].join(':')
 
-export async function envOf(root: string): Promise<Env> {
+async function envOf(root: string): Promise<Env> {
   const libraries = await readdir(join(root, 'usr/lib')).catch(() => [])
   return {
     PATH: pathWith(join(root, 'usr/bin'), join(root, 'usr/sbin')),

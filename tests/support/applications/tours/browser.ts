@@ -57,7 +57,7 @@ export class Browser {
     return (text === '' ? undefined : JSON.parse(text)) as T
   }
 
-  async request(path: string, init: RequestInit & { headers?: Record<string, string> } = {}): Promise<Answer> {
+  async request(path: string, init: Omit<RequestInit, 'headers'> & { headers?: Record<string, string> } = {}): Promise<Answer> {
     const cookie = Array.from(this.#cookies, (pair) => pair.join('=')).join('; ')
     const response = await fetch(`http://127.0.0.1:${this.#port}${path}`, {
       ...init,

@@ -183,7 +183,7 @@ async function explained<T>(site: Instance, work: () => Promise<T>): Promise<T> 
   } catch (error) {
     const logged = before === '' ? site.logs() : (site.logs().split(before).at(-1) ?? '')
     const errors = new Set(logged.match(/^\S.*(error|exception|hint|detail).*/gim)?.map((line) => line.slice(0, 600)))
-    throw new Error([messageOf(error).slice(-1_500), ...[...errors].slice(0, 8)].join('\n    '), { cause: error })
+    throw new Error([messageOf(error).slice(-1_500), ...[...errors].slice(0, 20)].join('\n    '), { cause: error })
   }
 }
 
