@@ -19,7 +19,7 @@ export {
 } from './stored/fence/fence.ts'
 export type { DrainOptions, FencedShard, LeaseLeft } from './stored/fence/fence.ts'
 /** @internal */
-export { DRAINED_LOCKS, PROXY_LOCKS, WAITER_LOCKS } from './stored/fence/locks.ts'
+export { DRAINED_LOCKS, IS_APPLICATION_LOCK, PROXY_LOCKS, WAITER_LOCKS } from './stored/fence/locks.ts'
 /** @internal */
 export { MIXED } from './stored/mixed/protocol.ts'
 /** @internal */

@@ -2,22 +2,15 @@
 // proxy normally runs that on a second connection, the lock connection, to the one database in which all regions share their
 // locks. The settings decide whether it does so, what the statement means there, and how long it may wait.
 
-import { PROXY_LOCKS } from '@meridian/postgres'
 import { maxAgeOf, ReadSettings, SETTINGS_SQL } from '../routing/facts/settings.ts'
 import { statement } from '../server-connection.ts'
 import type { SessionContext } from '../session/context.ts'
+import { HAS_ADVISORY_LOCKS } from '../sql/obstacles.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
 /** The settings that the lock connection takes over. The encoding comes first, because the other values are written in it. */
 const COPIED = ['client_encoding', 'standard_conforming_strings', 'search_path', 'role', 'lock_timeout']
 const COLUMNS = ['default_transaction_isolation', 'statement_timeout', 'deadlock_timeout', ...COPIED]
-/**
- * Tests whether the client has advisory locks on its own connection. It leaves out those that Meridian's triggers take on each
- * write. These are shared two-key locks (`objsubid = 2`) whose first keys (`classid`) lie in one block of 2^21 numbers.
- * `PROXY_LOCKS` is a key of that block.
- */
-const HAS_OWN_LOCKS = `exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()
-  and not (objsubid = 2 and mode = 'ShareLock' and classid::pg_catalog.int8 >> 21 = ${PROXY_LOCKS >> 21}))`
 const CURRENT = COLUMNS.map((name) => `pg_catalog.current_setting('${name}')`).join(', ')
 
 export interface LockSettings {
@@ -48,7 +41,7 @@ export interface LockSettings {
  */
 export async function readLockSettings(session: SessionContext, mayHaveOwnLocks: boolean): Promise<LockSettings> {
   const { server, exchange } = session
-  const sql = `select ${mayHaveOwnLocks ? HAS_OWN_LOCKS : 'false'}, ${CURRENT}, * from (${SETTINGS_SQL}) settings`
+  const sql = `select ${mayHaveOwnLocks ? HAS_ADVISORY_LOCKS : 'false'}, ${CURRENT}, * from (${SETTINGS_SQL}) settings`
   // `ask` ends with a Sync, and is for use between transactions. `peek` sends none, so it is safe inside the client's batch.
   const [row = []] = await session
     .step((signal) => (exchange.isIdle ? server.ask([statement(sql, [])], signal) : server.peek(sql, [], signal)))

@@ -1,6 +1,7 @@
 // An obstacle is session state that the proxy cannot recreate in another database, such as a temporary table. The proxy asks
 // for obstacles before it moves a session, and fails instead of losing them silently.
 
+import { IS_APPLICATION_LOCK } from '@meridian/postgres'
 import { refusal } from '@meridian/postgres/routing'
 import type { Row } from '../server-connection.ts'
 import { refusalError } from '../wire/sql-error.ts'
@@ -12,6 +13,11 @@ import type { StatementWatch } from './statement-watch.ts'
  * share their advisory locks and notifications.
  */
 export const HOME_OBSTACLES: readonly string[] = ['LISTEN', 'advisory locks']
+
+/** Tests whether the application holds advisory locks on this connection. Those that the fence takes on each write do not count. */
+export const HAS_ADVISORY_LOCKS = `exists (select from pg_catalog.pg_locks
+  where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid() and ${IS_APPLICATION_LOCK})`
+
 /**
  * Returns one row for each kind of obstacle that the session has. Its first column tells these rows from those of the other
  * queries for a session's state, which may be sent with it.
@@ -20,7 +26,7 @@ export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
   ('temporary tables', exists (select from pg_catalog.pg_depend
     where refclassid = 'pg_catalog.pg_namespace'::pg_catalog.regclass and refobjid = pg_catalog.pg_my_temp_schema())),
   ('LISTEN', exists (select from pg_catalog.pg_listening_channels())),
-  ('advisory locks', exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid())),
+  ('advisory locks', ${HAS_ADVISORY_LOCKS}),
   ('cursors WITH HOLD', exists (select from pg_catalog.pg_cursors where is_holdable)),
   ('statements made by PREPARE', exists (select from pg_catalog.pg_prepared_statements where from_sql))
 ) as state (what, found) where found`

@@ -5,7 +5,7 @@ import { MIXED_ADMISSION_SQL } from '../mixed/admission-sql.ts'
 import { IS_TENTATIVE, MIXED, TENTATIVE } from '../mixed/protocol.ts'
 import { raiseSql } from '../refusals.ts'
 import { hintSql } from './forced-sql.ts'
-import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
+import { IS_APPLICATION_LOCK } from './locks.ts'
 import { IS_NOTING } from './migrating.ts'
 
 // The write checks for global rows, which belong to no tenant. Every region has these rows, but only one, the home, may
@@ -19,9 +19,6 @@ import { IS_NOTING } from './migrating.ts'
 // Gates are the entries of the setting `meridian.gates`, which lists the tenants that the fence has let a transaction write. A proxy
 // replays a transaction by rolling it back and running its statements again, and holds it by letting it wait. The agent is the process
 // that manages the database, and a claim is a global row that reserves a unique value.
-
-/** A condition on `pg_locks` for Meridian's own advisory locks. */
-const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
 
 /** The settings and SQLSTATEs by which the fence and a proxy communicate about global rows. */
 export const GLOBAL_WRITES = {
@@ -220,7 +217,7 @@ declare
   why text;
 begin
   select min(case
-      when locktype = 'advisory' then case when objsubid = 1 or not (${OUR_LOCKS}) then 'takes an advisory lock' end
+      when locktype = 'advisory' then case when ${IS_APPLICATION_LOCK} then 'takes an advisory lock' end
       -- A foreign key acts on the rows of this database, wherever the delete came from.
       when t.relation is not null and not exists (select from pg_constraint where contype = 'f' and conrelid = t.relation
           and strpos(written, concat(' ', to_regclass('meridian.tombstone')::oid, ';')) > 0)

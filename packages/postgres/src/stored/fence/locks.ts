@@ -32,6 +32,13 @@ const HASHES = { bigint: 'hashint8(tenant)', uuid: 'uuid_hash(tenant)', text: 'h
 /** SQL for the first key of a tenant's lock. It reads a variable or column named `tenant`. */
 export const tenantLockSql = (type: KeyType): string => `${HASHES[type]} & ${TENANT_LOCKS.mask} | ${TENANT_LOCKS.first}`
 
+/**
+ * A condition on the advisory locks in `pg_locks` for those of the application. Meridian's triggers take theirs in the same
+ * sessions: any lock near {@link BASE_LOCKS}, and the shared locks of tenants.
+ */
+export const IS_APPLICATION_LOCK = `(objsubid = 1 or not (classid::pg_catalog.int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64}
+  or mode = 'ShareLock' and classid::pg_catalog.int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}))`
+
 /** A condition on `pg_locks` for the granted, shared, two-key advisory locks of this database. */
 export const SHARED_LOCKS = `locktype = 'advisory' and objsubid = 2 and granted and mode = 'ShareLock'
   and database = (select oid from pg_database where datname = current_database())`
