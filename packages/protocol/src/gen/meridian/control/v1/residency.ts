@@ -87,10 +87,30 @@ export interface RangeResidency {
   /** Regions that were its owner or standby, and are neither now. */
   formerRegions: FormerRegion[];
   /** With any such rows, the state is "violated". If they could not be counted, it is not "met". Absent: there are none. */
-  globalReferences?: GlobalReferences | undefined;
+  globalReferences?:
+    | GlobalReferences
+    | undefined;
+  /** What "met" does not cover, because the tables file exempts it. Absent: no forbidden region has a directory table. */
+  directory?: Directory | undefined;
 }
 
-/** Global rows of PostgreSQL that have a foreign key to the rows of restricted tenants, and are stored in forbidden regions. */
+/** The directory tables of a keyspace on PostgreSQL. Their rows belong to tenants, but are stored like global rows. */
+export interface Directory {
+  tables: DirectoryTable[];
+  /** The forbidden regions that have these tables. */
+  regions: string[];
+}
+
+export interface DirectoryTable {
+  table: string;
+  /** All its columns, because whole rows are replicated. */
+  columns: string[];
+}
+
+/**
+ * Global rows of PostgreSQL that have a foreign key to the rows of restricted tenants, and are stored in forbidden regions.
+ * The rows of directory tables are not counted.
+ */
 export interface GlobalReferences {
   tables: ReferringTable[];
   /** The forbidden regions that have the global rows. */
@@ -664,7 +684,14 @@ export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
 };
 
 function createBaseRangeResidency(): RangeResidency {
-  return { range: undefined, state: "", copies: [], formerRegions: [], globalReferences: undefined };
+  return {
+    range: undefined,
+    state: "",
+    copies: [],
+    formerRegions: [],
+    globalReferences: undefined,
+    directory: undefined,
+  };
 }
 
 export const RangeResidency: MessageFns<RangeResidency> = {
@@ -683,6 +710,9 @@ export const RangeResidency: MessageFns<RangeResidency> = {
     }
     if (message.globalReferences !== undefined) {
       GlobalReferences.encode(message.globalReferences, writer.uint32(42).fork()).join();
+    }
+    if (message.directory !== undefined) {
+      Directory.encode(message.directory, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -738,6 +768,128 @@ export const RangeResidency: MessageFns<RangeResidency> = {
             }
 
             message.globalReferences = GlobalReferences.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.directory = Directory.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDirectory(): Directory {
+  return { tables: [], regions: [] };
+}
+
+export const Directory: MessageFns<Directory> = {
+  encode(message: Directory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.tables) {
+      DirectoryTable.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.regions) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Directory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDirectory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tables.push(DirectoryTable.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.regions.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDirectoryTable(): DirectoryTable {
+  return { table: "", columns: [] };
+}
+
+export const DirectoryTable: MessageFns<DirectoryTable> = {
+  encode(message: DirectoryTable, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.table !== "") {
+      writer.uint32(10).string(message.table);
+    }
+    for (const v of message.columns) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DirectoryTable {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDirectoryTable();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.table = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.columns.push(reader.string());
             continue;
           }
         }
