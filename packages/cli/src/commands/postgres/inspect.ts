@@ -3,7 +3,7 @@
 // user fills it alike everywhere). Uncertain guesses are marked REVIEW. The command also forecasts which of the database's
 // statements would break behind Meridian.
 import { writeFile } from 'node:fs/promises'
-import { inspect, proposeTenants, tablesFileText } from '@meridian/postgres/adopt'
+import { inspect, marksOf, proposeTenants, tablesFileText } from '@meridian/postgres/adopt'
 import { formatTable } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
 import { forecast } from '@meridian/postgres/forecast'
@@ -41,7 +41,7 @@ export async function runInspect(context: CommandContext, url: string, options: 
     // The forecast reads pg_stat_statements. `found.column` is the tenant column of every table that names no other.
     const statements = await forecast(db, {
       tables: ofKind('tenant').map((table) => ({ ...table, column: table.column ?? found.column })),
-      global: ofKind('global'),
+      global: [...ofKind('global'), ...ofKind('directory')],
       shared: ofKind('shared'),
     })
     const report = forecastLines(
@@ -58,9 +58,13 @@ export async function runInspect(context: CommandContext, url: string, options: 
     // Without --out, standard output carries the tables file, so the forecast goes to standard error.
     if (out === undefined) for (const line of report) terminal.note(line)
     const kinds = [...Map.groupBy(found.tables, ({ kind }) => kind)].map(([kind, { length }]) => `${length} ${kind}`)
-    const doubts = found.tables.filter(({ doubt }) => doubt !== undefined).length
-    const marked = doubts === 0 ? '' : ` ${doubts} marked REVIEW.`
+    const { count, dangerous } = marksOf(found)
+    const marked = count === 0 ? '' : ` ${count} marked REVIEW.`
     terminal.note(`${counted(found.tables.length, 'table')}: ${kinds.join(', ')}.${marked}`)
+    if (dangerous.length > 0)
+      terminal.note(
+        `Marked REVIEW FIRST, because rows of tenants may be lost or spread: ${dangerous.map(formatTable).join(', ')}`,
+      )
     for (const table of unfit) terminal.note(`${formatTable(table)} cannot fit: ${table.problem}`)
     if (unfit.length > 0) context.exitWith(EXIT_CODES.findings)
     else if (out !== undefined)

@@ -12,7 +12,7 @@ export { providerOf } from '../../db/providers.ts'
 /** @internal */
 export { majorOf } from '../check/server-findings.ts'
 /** @internal */
-export { tablesFileText } from '../inspect/file-text.ts'
+export { marksOf, tablesFileText } from '../inspect/file-text.ts'
 /** @internal */
 export { inspect, proposeTenants } from '../inspect/inspect.ts'
 /** @internal */

@@ -1,7 +1,7 @@
-import { formatTable } from '../../db/quoting.ts'
+import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import type { Relation } from '../catalog.ts'
-import { holdsFilesOrRecords, isReferenceData, mayBeQueue, polymorphicColumn } from './known-tables.ts'
-import { isNamedAfter, snakeCase } from './schema-graph.ts'
+import { holdsFilesOrRecords, isReferenceData, isUsers, mayBeQueue, polymorphicColumn } from './known-tables.ts'
+import { idOf, isNamedAfter, snakeCase } from './schema-graph.ts'
 import type { Link, SchemaGraph } from './schema-graph.ts'
 import { tenantColumns } from './tenant.ts'
 import type { Tenant } from './tenant.ts'
@@ -11,6 +11,12 @@ import type { Tenant } from './tenant.ts'
 // that data, and making it global (replicated everywhere) can break data residency. The home is the region that writes
 // global rows.
 
+/** Why a table's rows may belong to tenants, and the statement that would make it a child. */
+interface Sign {
+  readonly phrase: string
+  readonly sql?: string
+}
+
 /** A table with what is known about the schema around it. */
 export interface Place {
   readonly table: Relation
@@ -19,6 +25,8 @@ export interface Place {
   readonly tenant: Tenant
   /** The tables whose rows belong to tenants. */
   readonly ofTenants: readonly Relation[]
+  /** The global tables that would be children if a foreign key were declared, each with the phrase that says so. */
+  readonly likelyChildren: ReadonlyMap<Relation, Sign>
   readonly graph: SchemaGraph
 }
 
@@ -28,38 +36,86 @@ export interface Place {
 export const LOSES = 'no standby has its rows: they stay behind in a move, and are lost with their region'
 export const SPREADS = 'its rows are copied to every region, whatever the residency of a tenant'
 
-export const nullDoubt = (column: string): string =>
-  `rows where ${column} is NULL are copied to every region, and can get a tenant only while the home owns that tenant`
+/** Stands once in the tables file for all global tables whose doubt is only {@link SPREADS}. */
+export const OTHERS_SPREAD =
+  'the rows of the tables below are copied to every region too, but nothing suggests that they belong to tenants'
+
+/** Whether a doubt has a sign that tenants' rows would be lost, or spread to every region. */
+export const isDangerous = (kind: string, doubt: string | undefined): boolean =>
+  ['local', 'global'].includes(kind) && ![undefined, LOSES, SPREADS, OTHERS_SPREAD, MAY_BE_QUEUE].includes(doubt)
+
+const MAY_BE_QUEUE = `make it local if it is a queue: ${SPREADS}`
+
+export const nullDoubt = (columns: readonly string[]): string =>
+  `rows where ${columns.join(' and ')} ${columns.length === 1 ? 'is' : 'are'} NULL are copied to every region, and can get a tenant only while the home owns that tenant`
 
 export function localDoubt(place: Place): string {
-  const sign = signOfTenants(place)
+  const { table, ofTenants } = place
+  const sign = signOfTenants(place) ?? missingKey(table, ofTenants)?.phrase ?? polymorphicSign(table)
   return sign === undefined ? LOSES : `${sign}, but ${LOSES}`
 }
 
 /** The doubt about a global table. The catalog cannot show that rows belong to nobody, so only reference data has none. */
 export function globalDoubt(place: Place): string | undefined {
   const { table, graph, links } = place
-  const sign = signOfTenants(place) ?? signOfRecords(place)
+  const [own, child] = [signOfTenants(place), place.likelyChildren.get(table)]
+  if (own === undefined && child?.sql !== undefined)
+    return `${child.phrase}, but ${SPREADS}. To add the key: ${child.sql}`
+  const sign = own ?? child?.phrase ?? polymorphicSign(table) ?? signOfRecords(place)
   if (sign !== undefined) return `${sign}, but ${SPREADS}`
-  if (mayBeQueue(table) && !graph.links.some(({ to }) => to === table))
-    return `make it local if it is a queue: ${SPREADS}`
+  if (mayBeQueue(table) && !graph.links.some(({ to }) => to === table)) return MAY_BE_QUEUE
   return isReferenceData(table) && links.every(({ to }) => isReferenceData(to)) ? undefined : SPREADS
 }
 
 /** A phrase that says why the table's rows may belong to tenants, if its columns or foreign keys suggest that. */
 function signOfTenants({ table, links, tenant, ofTenants }: Place): string | undefined {
-  if (table === tenant.registry?.table) return 'each row describes a tenant'
   const [column] = tenantColumns(table, links, tenant)
   if (column !== undefined) return `${column} names a tenant`
   const link = links.find(({ to }) => ofTenants.includes(to))
-  if (link !== undefined) return `${link.key.name} points to ${formatTable(link.to)}, whose rows move away`
-  for (const { name } of table.columns) {
-    if (table.foreignKeys.some(({ columns }) => columns.includes(name))) continue
-    const parent = ofTenants.find((other) => isParentByName(table, name, other))
-    if (parent !== undefined) return `with a foreign key from ${name} to ${formatTable(parent)}, it would be a child`
-  }
+  return link && `${link.key.name} points to ${formatTable(link.to)}, whose rows belong to tenants`
+}
+
+function polymorphicSign(table: Relation): string | undefined {
   const polymorphic = polymorphicColumn(table)
   return polymorphic && `${polymorphic} can name a row of a tenant`
+}
+
+/**
+ * Finds the global tables that only lack foreign keys to be children, as in most Rails schemas. It goes on to their children,
+ * because the contents of a page are often two tables away from the tenant.
+ */
+export function likelyChildren(
+  graph: SchemaGraph,
+  ofTenants: readonly Relation[],
+  global: readonly Relation[],
+): Map<Relation, Sign> {
+  const found = new Map<Relation, Sign>()
+  for (let parents = ofTenants; parents.length > 0;) {
+    const level = global.filter((table) => !found.has(table))
+    for (const table of level) {
+      const link = graph.links.find(({ from, to }) => from === table && found.has(to) && parents.includes(to))
+      const sign = link
+        ? { phrase: `${link.key.name} points to ${formatTable(link.to)}, which would be a child` }
+        : missingKey(table, parents)
+      if (sign !== undefined) found.set(table, sign)
+    }
+    // Many tables refer to a user only as their author, so a user's tenant says nothing about them.
+    parents = level.filter((table) => found.has(table) && !isUsers(table))
+  }
+  return found
+}
+
+/** The foreign key that a column's name suggests to one of these tables. */
+function missingKey(table: Relation, parents: readonly Relation[]): Sign | undefined {
+  for (const { name } of table.columns) {
+    if (table.foreignKeys.some(({ columns }) => columns.includes(name))) continue
+    const parent = parents.find((other) => isParentByName(table, name.replace(/_(from|to)_id$/, '_id'), other))
+    if (parent === undefined) continue
+    const sql = `alter table ${quoteTable(table)} add foreign key (${quoteName(name)}) references ${quoteTable(parent)}`
+    const phrase = `with a foreign key from ${name} to ${formatTable(parent)}, it would be a child`
+    return { phrase, ...(idOf(parent) !== undefined && { sql }) }
+  }
+  return undefined
 }
 
 /** A phrase that says why the table may hold attachments or audit rows, which often have no foreign key to their subjects. */

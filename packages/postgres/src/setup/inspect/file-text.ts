@@ -1,4 +1,6 @@
 import { formatTable } from '../../db/quoting.ts'
+import { viaColumns } from '../../db/tables-file.ts'
+import { isDangerous, OTHERS_SPREAD, SPREADS } from './doubts.ts'
 import type { Inspection } from './inspect.ts'
 import type { TableKind } from './table-kinds.ts'
 
@@ -9,6 +11,7 @@ import type { TableKind } from './table-kinds.ts'
 /** For each kind of table: the kind, its key in the file, and the comment above that section. */
 const SECTIONS = [
   ['tenant', 'tables', 'Rows move with their tenant. With "via", the column is added, and filled from the parent.'],
+  ['directory', 'directory', 'Rows belong to tenants, but every region has a copy, whatever their residency.'],
   ['global', 'global', 'One region writes them, and every region has a copy.'],
   ['local', 'local', 'Never copied: each region has its own rows.'],
   ['shared', 'shared', 'The same in every region, but not streamed.'],
@@ -16,18 +19,36 @@ const SECTIONS = [
 /** The comments of a section are aligned behind its longest entry. Entries longer than this do not count. */
 const ENTRY_CHARS_MAX = 56
 
+/** The order within a section. The tables that share one mark come last, and the dangerous marks first. */
+const rankOf = ({ kind, doubt }: TableKind): number => (isDangerous(kind, doubt) ? 0 : doubt === SPREADS ? 2 : 1)
+
+/** The marks of an inspection: the tables with a dangerous one, and the number of all. */
+export function marksOf({ tables }: Inspection): { dangerous: TableKind[]; count: number } {
+  const doubted = tables.filter(({ doubt }) => doubt !== undefined)
+  const own = doubted.filter(({ doubt }) => doubt !== SPREADS)
+  return {
+    dangerous: own.filter(({ kind, doubt }) => isDangerous(kind, doubt)),
+    count: own.length + Number(own.length < doubted.length),
+  }
+}
+
 /** The tables file, with the reason for each table in a comment. */
 export function tablesFileText({ keyspace, tenant, column, tables, randomKeys }: Inspection): string {
   const sections = SECTIONS.flatMap(([kind, key, meaning]) => {
     const entries = tables
       .filter((table) => table.kind === kind)
+      .toSorted((a, b) => rankOf(a) - rankOf(b))
       .map((table) => [table, entryOf(table, column)] as const)
     const width = Math.max(0, ...entries.map(([, { length }]) => length).filter((length) => length <= ENTRY_CHARS_MAX))
     // A `doubt` is something that the catalog cannot show, and a person should decide. A `problem` says why the table's
     // definition must change before it can have this kind.
-    const lines = entries.flatMap(([{ reason, doubt, problem }, entry]) => [
+    const firstOther = entries.findIndex(([{ doubt }]) => doubt === SPREADS)
+    const lines = entries.flatMap(([{ reason, doubt, problem }, entry], at) => [
+      ...(at === firstOther ? [`  ${comment(`REVIEW: ${OTHERS_SPREAD}`)}`] : []),
       `  - ${entry.padEnd(width)} ${comment(reason)}`,
-      ...(doubt === undefined ? [] : [`    ${comment(`REVIEW: ${doubt}`)}`]),
+      ...(doubt === undefined || doubt === SPREADS
+        ? []
+        : [`    ${comment(`REVIEW${isDangerous(kind, doubt) ? ' FIRST' : ''}: ${doubt}`)}`]),
       ...(problem === undefined ? [] : [`    ${comment(`CANNOT FIT: ${problem}`)}`]),
     ])
     return lines.length === 0 ? [] : ['', comment(meaning), `${key}:`, ...lines]
@@ -56,8 +77,8 @@ export function tablesFileText({ keyspace, tenant, column, tables, randomKeys }:
 }
 
 /**
- * Writes a table or index as its plain name if that says everything, and otherwise as a YAML mapping. `via` is the foreign key
- * column through which a table takes its tenant from a parent row.
+ * Writes a table or index as its plain name if that says everything, and otherwise as a YAML mapping. `via` has the foreign key
+ * columns through which a table takes its tenant from a parent row.
  *
  * @param usual the file's default tenant column
  */
@@ -68,9 +89,10 @@ function entryOf(table: Pick<TableKind, 'schema' | 'name' | 'column' | 'via'>, u
     ...(schema !== 'public' && { schema }),
     name,
     ...(column !== usual && { column }),
-    ...(via && { via }),
   }
   const pairs = Object.entries(fields).map(([key, text]) => `${key}: ${scalar(text)}`)
+  const parents = viaColumns(table).map(scalar).join(', ')
+  if (via !== undefined) pairs.push(`via: ${typeof via === 'string' ? parents : `[${parents}]`}`)
   return `{ ${pairs.join(', ')} }`
 }
 

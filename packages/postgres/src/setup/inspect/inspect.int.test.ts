@@ -1,12 +1,12 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { Database } from '../../db/connection.ts'
 import { formatTable } from '../../db/quoting.ts'
-import { tablesFile } from '../../db/tables-file.ts'
+import { tablesFile, viaColumns } from '../../db/tables-file.ts'
 import { startPostgres } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { check } from '../check/check.ts'
 import { install } from '../install/install.ts'
-import { tablesFileText } from './file-text.ts'
+import { marksOf, tablesFileText } from './file-text.ts'
 import { inspect, proposeTenants } from './inspect.ts'
 import type { Inspection } from './inspect.ts'
 import { reviewsIn } from './reviews.ts'
@@ -25,7 +25,10 @@ const withSchema = async (sql: string): Promise<Database> =>
 
 const kindsOf = ({ tables }: Inspection): Record<string, string> =>
   Object.fromEntries(
-    tables.map((table) => [formatTable(table), table.via ? `via ${table.via}` : (table.column ?? table.kind)]),
+    tables.map((table) => [
+      formatTable(table),
+      table.via ? `via ${viaColumns(table).join(' ')}` : (table.column ?? table.kind),
+    ]),
   )
 
 it('follows foreign keys to the tenants under any name, and down to children', async () => {
@@ -113,6 +116,7 @@ it('proposes to exempt the primary keys of text whose values are random, and no 
       )
       .join('')}
     create table empty (id text primary key, tenant_id int not null);
+    create table unused (id varchar(36) primary key, tenant_id int not null);
     create table generated (id text primary key default gen_random_uuid()::text, tenant_id int not null);
     create table users (id text primary key default gen_random_uuid()); insert into users default values;
     create table profiles (id text primary key references users, tenant_id int not null); insert into profiles select id, 1 from users`)
@@ -125,6 +129,7 @@ it('proposes to exempt the primary keys of text whose values are random, and no 
     '    - cuids_pkey # id has CUIDs in all rows that were read',
     '    - generated_pkey # the default of id is a UUID',
     '    - ulids_pkey # id has ULIDs in all rows that were read',
+    '    - unused_pkey # the table is empty, and other keys of 36 characters have UUIDs',
     '',
   ])
 })
@@ -141,7 +146,8 @@ it('takes no rows from a tenant for the name of their table, and marks each gues
     create table active_storage_blobs (id int primary key);
     create table active_storage_attachments (record_type text, record_id int, blob_id int references active_storage_blobs);
     create table audits (id int primary key, tenant_id int references tenants on delete set null);
-    create table "odd # REVIEW: name" (payload jsonb);
+    create table "odd # REVIEW: name" (owner_type text, owner_id int);
+    create table settings (name text); create table themes (name text);
     create table countries (code text primary key)`)
   const found = await inspect(db, 'tenants')
   expect(kindsOf(found)).toMatchObject({
@@ -158,13 +164,26 @@ it('takes no rows from a tenant for the name of their table, and marks each gues
     'global active_storage_attachments: record_id can name a row of a tenant',
     'global active_storage_blobs: by its name it may hold files or records of tenants',
     'global audits: tenant_id names a tenant',
-    'global tenants: each row describes a tenant',
+    'global "odd # REVIEW: name": owner_id can name a row of a tenant',
     'local oban_jobs: no standby has its rows',
     'tables good_job_notes: looks like a queue',
     'tables river_crossings: looks like a queue',
     'tables tasks: looks like a queue',
-    'global "odd # REVIEW: name": its rows are copied to every region',
+    'tables tenants: audits is in every region',
+    'global the others: the rows of the tables below are copied to every region too',
   ])
+  const marked = tablesFileText(found).matchAll(/^ {2}- (\w+|".*") .*\n +# REVIEW FIRST: /gm)
+  expect([...marked].map(([, name]) => name)).toEqual([
+    'active_storage_attachments',
+    'active_storage_blobs',
+    'audits',
+    '"odd # REVIEW: name"',
+    'drafts',
+  ])
+  expect(marksOf(found)).toMatchObject({ count: reviews.length, dangerous: { length: 5 } })
+  expect(tablesFileText(found)).toMatch(
+    /- countries .*\n +# REVIEW: the rows of the tables below.*\n +- settings .*\n +- themes /,
+  )
 })
 
 it('knows the templates of pg_partman, with and without the right to read its settings', async () => {
@@ -189,7 +208,7 @@ it('makes sessions global that get their tenant at the login', async () => {
     create table web_sessions (id text primary key, secret_hash bytea, team_id int references teams);
     create table api_sessions (id text primary key, token text, team_id int not null references teams);
     create table sessions (id int primary key, speaker text, team_id int references teams)`)
-  const kinds = { teams: 'global', web_sessions: 'global', api_sessions: 'team_id', sessions: 'team_id' }
+  const kinds = { teams: 'id', web_sessions: 'global', api_sessions: 'team_id', sessions: 'team_id' }
   expect(kindsOf(await inspect(db, 'teams'))).toEqual(kinds)
 })
 
@@ -198,24 +217,70 @@ it('needs no foreign keys, and says which one would make a child', async () => {
     create table "Site" ("siteId" uuid primary key);
     create table session (id uuid primary key, "siteId" uuid not null);
     create table event (id uuid primary key, site_id uuid not null);
-    create table event_tag (event_id uuid not null, tag text)`)
+    create table event_tag (id int primary key, event_id uuid not null, tag text);
+    create table event_note (tag_id int);
+    create table event_link (event_from_id uuid)`)
   const found = await inspect(db, 'site')
-  expect(kindsOf(found)).toEqual({ Site: 'siteId', session: 'siteId', event: 'site_id', event_tag: 'global' })
+  const global = { event_tag: 'global', event_note: 'global', event_link: 'global' }
+  expect(kindsOf(found)).toEqual({ Site: 'siteId', session: 'siteId', event: 'site_id', ...global })
   expect(found.tables.find(({ name }) => name === 'event_tag')?.doubt).toContain('from event_id to event')
+  for (const [, sql = ''] of tablesFileText(found).matchAll(/To add the key: (.*)/g)) await db.query(sql)
+  expect(kindsOf(await inspect(db, 'site'))).toMatchObject({
+    event_tag: 'via event_id',
+    event_note: 'via tag_id',
+    event_link: 'via event_from_id',
+  })
 })
 
 it.each([
-  ['slug text unique', '', 'slug must be unique'],
-  ['', 'create table users (id int primary key, team_id int references teams)', 'the global table users refers'],
-  ['', 'create table invites (team_id int references teams on delete set null)', 'the global table invites refers'],
-])('makes the tenants global with "%s" "%s"', async (column, more, reason) => {
+  ['slug text unique', 'create table users (id int primary key)', /^$/],
+  ['slug text unique', '', /^two regions can accept the same slug/],
+  ['', 'create table users (id int primary key, team_id int references teams)', /^users .* under "directory"/],
+  ['', 'create table invites (team_id int references teams on delete set null)', /^invites .* under "directory"/],
+])('keeps the tenants in a tenant table with "%s" "%s"', async (column, more, doubt) => {
   const db = await withSchema(`create table teams (id int primary key ${column && `, ${column}`});
     create table notes (team_id int not null references teams); ${more}`)
   const { tables } = await inspect(db, 'teams')
-  expect(tables.find(({ name }) => name === 'teams')).toMatchObject({
-    kind: 'global',
-    reason: expect.stringContaining(reason),
+  const teams = tables.find(({ name }) => name === 'teams')
+  expect(teams).toMatchObject({ kind: 'tenant', column: 'id' })
+  expect(teams?.doubt ?? '').toMatch(doubt)
+})
+
+it('names all possible parents of a child, unless one gives each row a tenant', async () => {
+  const db = await withSchema(`
+    create table carts (id int primary key, shop_id int not null);
+    create table bills (id int primary key, shop_id int not null);
+    create table templates (id int primary key, shop_id int);
+    create table addresses (id int primary key, cart int references carts, bill int references bills, label int);
+    create table labels (id int primary key, address int not null references addresses);
+    alter table addresses add foreign key (label) references labels;
+    create table lines (cart int not null references carts, bill int references bills);
+    create table mails (template int not null references templates, address int references addresses)`)
+  const found = await inspect(db, 'shop_id')
+  expect(kindsOf(found)).toMatchObject({
+    addresses: 'via bill cart',
+    labels: 'via address',
+    lines: 'via cart',
+    mails: 'via template address',
   })
+  expect(tablesFileText(found)).toMatch(/addresses, via: \[bill, cart\] }.*\n.*rows where bill and cart are NULL/)
+})
+
+it('keeps the directory tables that are installed, for any role', async () => {
+  const database = await server.createDatabase(
+    'directory',
+    `create table teams (id int primary key); create table notes (id int primary key, team_id int not null);
+     create table members (id int primary key, team_id int not null references teams);
+     create table grants (id int primary key, member int not null references members)`,
+  )
+  const db = await database.connect()
+  expect((await inspect(db, 'teams')).tables.map(({ kind }) => kind)).not.toContain('directory')
+  const directory = [{ name: 'teams', column: 'id' }, 'members', { name: 'grants', via: 'member' }]
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'team_id', tables: ['notes'], directory })
+  await install(db, file, { keyType: 'bigint', adopt: true })
+  expect(tablesFileText(await inspect(await database.connect('app'), 'teams'))).toMatch(
+    /^directory:\n.*{ name: grants, via: member }.*\n +- members .*\n.*{ name: teams, column: id }/m,
+  )
 })
 
 it('gives the reason for each table that cannot fit, and refuses a tenant that has no tables', async () => {

@@ -1,7 +1,12 @@
 import { MeridianError } from '@meridian/topology'
-import { value } from '../../db/connection.ts'
+import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { viaOf } from '../../db/tables-file.ts'
+import type { DirectoryTable } from '../../db/tables-file.ts'
+import { directoryColumnSql, directoryViaSql } from '../../stored/sql/kind-sql.ts'
+import { isSame } from '../catalog.ts'
 import { findRandomKeys } from './random-keys.ts'
 import type { RandomKey } from './random-keys.ts'
 import { readSchemaGraph } from './schema-graph.ts'
@@ -50,9 +55,11 @@ export async function proposeTenants(db: Database): Promise<{ candidates: Candid
 export async function inspect(db: Database, name: string, keyspace?: string): Promise<Inspection> {
   const graph = await readSchemaGraph(db)
   const tenant = findTenant(graph, name)
-  const tables = tableKinds(graph, tenant)
-  if (!tables.some(({ kind }) => kind === 'tenant')) {
-    const reasons = tables.map((table) => `- ${formatTable(table)}: ${table.reason}`)
+  const tables = tableKinds(graph, tenant, await chosenDirectory(db))
+  // Any table with a key can be named as the table of the tenants, so that one alone proves nothing.
+  const others = tables.filter((table) => tenant.registry === undefined || !isSame(table, tenant.registry.table))
+  if (others.length > 0 && !others.some(({ kind }) => kind === 'tenant')) {
+    const reasons = others.map((table) => `- ${formatTable(table)}: ${table.reason}`)
     const lines = [`with --tenant ${name}, no table would belong to tenants. Choose another tenant:`, ...reasons]
     throw new MeridianError('INVALID_ARGUMENT', lines.join('\n'))
   }
@@ -67,6 +74,18 @@ export async function inspect(db: Database, name: string, keyspace?: string): Pr
     tables,
     randomKeys: await findRandomKeys(db, ofTenants, graph.relations),
   }
+}
+
+/** The directory tables of an installed database. Unlike the whole installation, every role may read them. */
+async function chosenDirectory(db: Database): Promise<DirectoryTable[]> {
+  const isInstalled = `select true from pg_tables where (schemaname, tablename) = ('meridian', 'directory_table')`
+  if (!(await value(db, isInstalled))) return []
+  const found = await rows<QualifiedName & { column: string | null; via: string[] | null }>(
+    db,
+    `select nspname as schema, relname as name, ${directoryColumnSql('c.oid')} as column, ${directoryViaSql('c.oid')} as via
+     from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.directory_table)`,
+  )
+  return found.map(({ column, via, ...table }) => ({ ...table, ...(column === null ? viaOf(via ?? []) : { column }) }))
 }
 
 function keyspaceOf(database: string): string {

@@ -36,6 +36,8 @@ interface TextKey extends QualifiedName {
   readonly column: string
   /** The column's default calls a UUID generator, such as `gen_random_uuid()`, perhaps with a cast. */
   readonly hasRandomDefault: boolean
+  /** The column has the length of a UUID with hyphens. */
+  readonly fitsUuid: boolean
 }
 
 /**
@@ -43,7 +45,8 @@ interface TextKey extends QualifiedName {
  * column which is no foreign key. `$1` has the tables' quoted names, and `$2` their tenant columns.
  */
 const TEXT_KEYS = `select nspname as schema, x.relname as name, json_build_object('schema', nspname, 'name', c.relname) as table, attname as column,
-    coalesce(pg_get_expr(adbin, adrelid) ~ '^[(]?[\\w.]*(random_uuid|uuid\\w*v[147]\\w*)[(][)]([)]::[a-z ]+)?$', false) as "hasRandomDefault"
+    coalesce(pg_get_expr(adbin, adrelid) ~ '^[(]?[\\w.]*(random_uuid|uuid\\w*v[147]\\w*)[(][)]([)]::[a-z ]+)?$', false) as "hasRandomDefault",
+    format_type(atttypid, atttypmod) ~ '[(]36[)]$' as "fitsUuid"
   from (${uniqueIndexesSql(LISTED_IN_PARAMETERS)}) u join pg_index i using (indexrelid) join pg_class x on x.oid = indexrelid
     join pg_class c on c.oid = indrelid join pg_namespace n on n.oid = c.relnamespace
     join pg_attribute on attrelid = indrelid and attnum = indkey[0] join pg_type y on y.oid = atttypid
@@ -51,7 +54,8 @@ const TEXT_KEYS = `select nspname as schema, x.relname as name, json_build_objec
   where skipped is null and typcategory = 'S' and ${isOwnKey('i')} order by 1, 2`
 
 /**
- * Reads some keys of each tenant table that the session may read. A table without rows is judged by its default alone.
+ * Reads some keys of each tenant table that the session may read. A table without rows is judged by its default. Without one,
+ * a key of 36 characters counts as random if such keys of other tables have UUIDs.
  *
  * @param relations all relations of the database
  */
@@ -62,17 +66,26 @@ export async function findRandomKeys(
 ): Promise<RandomKey[]> {
   const listed = [tenantTables.map(quoteTable), tenantTables.map(({ column }) => column)]
   const found: RandomKey[] = []
-  for (const { schema, name, table, column, hasRandomDefault } of await rows<TextKey>(db, TEXT_KEYS, listed)) {
+  const empty: RandomKey[] = []
+  let hasSeenUuids = false
+  for (const { schema, name, table, column, hasRandomDefault, fitsUuid } of await rows<TextKey>(
+    db,
+    TEXT_KEYS,
+    listed,
+  )) {
     if (relations.find((each) => isSame(each, table))?.isReadable !== true) continue
     const sql = `select left(${quoteName(column)}::text, 40) as key from ${quoteTable(table)} limit ${SAMPLE_ROWS}`
     const keys = (await rows<{ key: string }>(db, sql)).map(({ key }) => key)
     const format = FORMATS.find(
       ({ rowsMin, pattern }) => keys.length >= rowsMin && keys.every((key) => pattern.test(key)),
     )
+    hasSeenUuids ||= fitsUuid && format?.name === 'UUIDs'
     if (format !== undefined)
       found.push({ schema, name, reason: `${column} has ${format.name} in all rows that were read` })
     else if (keys.length === 0 && hasRandomDefault)
       found.push({ schema, name, reason: `the default of ${column} is a UUID` })
+    else if (keys.length === 0 && fitsUuid)
+      empty.push({ schema, name, reason: `the table is empty, and other keys of 36 characters have UUIDs` })
   }
-  return found
+  return hasSeenUuids ? [...found, ...empty] : found
 }

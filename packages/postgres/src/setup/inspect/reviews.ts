@@ -1,7 +1,7 @@
-import { LOSES, SPREADS } from './doubts.ts'
+import { isDangerous, OTHERS_SPREAD } from './doubts.ts'
 
 // `meridian postgres inspect` writes a tables file (YAML that says how each table is distributed), and marks its uncertain
-// guesses with `# REVIEW:`. This file finds the marks that the user has not deleted, so that `meridian postgres adopt` can
+// guesses with `# REVIEW:`, or `# REVIEW FIRST:`. This file finds the marks that the user has not deleted, so that `meridian postgres adopt` can
 // ask about them.
 
 /** A comment `REVIEW` that is still in a tables file. */
@@ -21,11 +21,11 @@ const fieldOf = (entry: string, key: string): string | undefined =>
 
 /**
  * Ranks a mark by its danger. First come tenants' rows that would be lost in a local table, which is never replicated. Next
- * come those that a global table would spread to every region. A doubt that is only the standard text `LOSES` or `SPREADS`
- * has no sign that the rows belong to tenants, and ranks lower.
+ * come those that a global table would spread to every region. A doubt without a sign that the rows belong to tenants
+ * ranks lower.
  */
 function rankOf({ list, doubt }: Review): number {
-  const hasSign = doubt !== LOSES && doubt !== SPREADS
+  const hasSign = isDangerous(list, doubt)
   if (list === 'local') return hasSign ? 0 : 2
   if (list === 'global') return hasSign ? 1 : 4
   return 3
@@ -37,13 +37,14 @@ export function reviewsIn(text: string): Review[] {
   let [list, table] = ['', '']
   for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
     const [code, comment] = split(line)
-    const [, key, flow = ''] = /^\s*["']?(tables|global|local|shared)["']?\s*:\s*(.*)/.exec(code) ?? []
+    const [, key, flow = ''] = /^\s*["']?(tables|directory|global|local|shared)["']?\s*:\s*(.*)/.exec(code) ?? []
     const entry = key === undefined ? /^\s*-\s+(.*)/.exec(code)?.[1] : flow
     list = key ?? list
     if (entry !== undefined)
       table = [fieldOf(entry, 'schema'), fieldOf(entry, 'name') ?? entry].filter(Boolean).join('.')
-    const doubt = /(?:^|#)\s*REVIEW\b:?\s*(.*)/.exec(comment)?.[1]
-    if (doubt !== undefined) reviews.push({ line: at + 1, list, table, doubt })
+    const doubt = /(?:^|#)\s*REVIEW\b(?: FIRST)?:?\s*(.*)/.exec(comment)?.[1]
+    if (doubt !== undefined)
+      reviews.push({ line: at + 1, list, table: doubt === OTHERS_SPREAD ? 'the others' : table, doubt })
   }
   return reviews.toSorted((a, b) => rankOf(a) - rankOf(b))
 }

@@ -1,10 +1,13 @@
 import type { KeyType } from '../../db/keys.ts'
 import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
+import { viaColumns, viaOf } from '../../db/tables-file.ts'
+import type { DirectoryTable } from '../../db/tables-file.ts'
 import { CHILD_TRIGGERS } from '../../stored/sql/child-sql.ts'
+import { isSame } from '../catalog.ts'
 import type { Relation } from '../catalog.ts'
 import { findSharded } from '../check/table-findings.ts'
-import { globalDoubt, localDoubt, nullDoubt } from './doubts.ts'
+import { globalDoubt, likelyChildren, localDoubt, nullDoubt } from './doubts.ts'
 import type { Place } from './doubts.ts'
 import {
   hasPlainHistoryName,
@@ -27,16 +30,14 @@ import type { Tenant } from './tenant.ts'
 // - local: each region has its own rows, which are never replicated.
 // - shared: the user fills it alike in every region.
 //
+// The fifth kind, directory, lets tenants' rows leave their regions. So it is never guessed, and only kept where it is installed.
+//
 // A wrong guess can lose data: a tenant's `tasks`, taken for a local job queue, would stay behind in a move. So a name alone
 // never takes rows from their tenant, and a guess that can lose rows or spread them to all regions has a doubt: a note that
 // asks the user to review it.
 
-interface Kind {
-  readonly kind: 'tenant' | 'global' | 'local' | 'shared'
-  /** The tenant column of a tenant table. */
-  readonly column?: string
-  /** For a child table, the column of the foreign key to its parent. */
-  readonly via?: string
+interface Kind extends Pick<DirectoryTable, 'column' | 'via'> {
+  readonly kind: 'tenant' | 'directory' | 'global' | 'local' | 'shared'
   readonly reason: string
   /** What the catalog cannot show, and a person should review. */
   readonly doubt?: string | undefined
@@ -51,21 +52,35 @@ type Kinds = Map<Relation, Kind>
 
 const TEMPLATE: Kind = { kind: 'local', reason: 'a template of pg_partman, which has no rows' }
 
-/** Gives every table a kind. `tenant.registry` is the table with one row for each tenant. */
-export function tableKinds(graph: SchemaGraph, tenant: Tenant): TableKind[] {
+/**
+ * Gives every table a kind. `tenant.registry` is the table with one row for each tenant.
+ *
+ * @param directory the directory tables that the operator has chosen
+ */
+export function tableKinds(graph: SchemaGraph, tenant: Tenant, directory: readonly DirectoryTable[]): TableKind[] {
   const linksFrom = Map.groupBy(graph.links, ({ from }) => from)
   const kinds: Kinds = new Map()
   for (const table of graph.tables) {
+    const chosen = directory.find((each) => isSame(each, table))
     const kind = graph.templates.includes(table) ? TEMPLATE : ownKind(table, linksFrom.get(table) ?? [], tenant)
-    if (kind !== undefined) kinds.set(table, kind)
+    if (chosen !== undefined) kinds.set(table, { ...chosen, kind: 'directory', reason: 'was chosen before' })
+    else if (kind !== undefined) kinds.set(table, kind)
   }
   addChildren(graph, tenant, kinds)
+  addFurtherParents(graph, kinds)
   for (const table of graph.tables) if (!kinds.has(table)) kinds.set(table, kindWithoutTenant(graph, table, kinds))
-  addReferred(graph, tenant, kinds)
-  const ofTenants = graph.tables.filter((table) => kinds.get(table)?.kind === 'tenant')
+  addReferred(graph, kinds)
+  const ofKind = (...wanted: Kind['kind'][]): Relation[] =>
+    graph.tables.filter((table) => wanted.some((kind) => kinds.get(table)?.kind === kind))
+  const ofTenants = ofKind('tenant', 'directory')
+  const place = { tenant, graph, ofTenants, likelyChildren: likelyChildren(graph, ofTenants, ofKind('global')) }
   for (const [table, kind] of kinds) {
     if (kind === TEMPLATE) continue
-    const doubts = [doubtOf(kind, { table, links: linksFrom.get(table) ?? [], tenant, ofTenants, graph }), kind.doubt]
+    const doubts = [
+      doubtOf(kind, { ...place, table, links: linksFrom.get(table) ?? [] }),
+      table === tenant.registry?.table && kind.kind === 'tenant' && tenantsDoubt(graph, table, kinds),
+      kind.doubt,
+    ]
     kinds.set(table, { ...kind, doubt: doubts.filter(Boolean).join('; ') || undefined })
   }
   return withProblems(graph, tenant, kinds)
@@ -73,6 +88,7 @@ export function tableKinds(graph: SchemaGraph, tenant: Tenant): TableKind[] {
 
 function doubtOf({ kind }: Kind, place: Place): string | undefined {
   const { table } = place
+  if (kind === 'directory') return undefined
   if (kind === 'local') return localDoubt(place)
   if (kind === 'global') return globalDoubt(place)
   if (kind === 'shared')
@@ -84,24 +100,19 @@ function doubtOf({ kind }: Kind, place: Place): string | undefined {
     : undefined
 }
 
-/**
- * Makes a table global if replicated rows would otherwise not find it in every region: a local table that they refer to, or
- * the tenants' table if a global table refers to it.
- */
-function addReferred({ links }: SchemaGraph, { registry }: Tenant, kinds: Kinds): void {
+/** Makes a local table global if replicated rows refer to it, because they would not find it in every region. */
+function addReferred({ links }: SchemaGraph, kinds: Kinds): void {
   const needsGlobalTarget = ({ from, to }: Link): boolean =>
-    /^(global|tenant) local$/.test(`${kinds.get(from)?.kind} ${kinds.get(to)?.kind}`) ||
-    (to === registry?.table && kinds.get(from)?.kind === 'global' && kinds.get(to)?.kind === 'tenant')
+    /^(global|directory|tenant) local$/.test(`${kinds.get(from)?.kind} ${kinds.get(to)?.kind}`)
   for (let link = links.find(needsGlobalTarget); link !== undefined; link = links.find(needsGlobalTarget)) {
-    const referrer = `the ${kinds.get(link.from)?.kind} table ${formatTable(link.from)} refers to`
-    const reason = link.to === registry?.table ? `the tenants; ${referrer} them` : `${referrer} it`
+    const reason = `the ${kinds.get(link.from)?.kind} table ${formatTable(link.from)} refers to it`
     kinds.set(link.to, { kind: 'global', reason })
   }
 }
 
 /** The kind that follows from a table's name, columns and own foreign keys. Undefined if these do not decide it. */
 function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind | undefined {
-  if (table === tenant.registry?.table) return tenantsKind(table, tenant.registry.key)
+  if (table === tenant.registry?.table) return { kind: 'tenant', column: tenant.registry.key, reason: 'the tenants' }
   if (table.unlogged) return { kind: 'local', reason: 'is unlogged' }
   // The table is a child, whose tenant column `install` has added. `addChildren` finds its parent again.
   if (table.triggers.some(({ name }) => name === CHILD_TRIGGERS[0])) return undefined
@@ -125,14 +136,19 @@ function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind 
       : lookup && `make it global if the application finds the tenant by ${lookup}`
   if (isRequired) return { kind: 'tenant', column, reason: how, doubt }
   const reason = `${how}; rows where it is NULL are global`
-  return { kind: 'tenant', column, reason, doubt: doubt ? `${doubt}; ${nullDoubt(column)}` : nullDoubt(column) }
+  return { kind: 'tenant', column, reason, doubt: doubt ? `${doubt}; ${nullDoubt([column])}` : nullDoubt([column]) }
 }
 
-function tenantsKind(table: Relation, key: string): Kind {
-  const slug = uniqueText(table, key)
-  return slug === undefined
-    ? { kind: 'tenant', column: key, reason: 'the tenants' }
-    : { kind: 'global', reason: `the tenants; ${slug} must be unique in all regions` }
+/** Why the tenants' own table may need another kind, or a global table beside it. Only a keyspace with global rows has claims. */
+function tenantsDoubt({ links }: SchemaGraph, table: Relation, kinds: Kinds): string | undefined {
+  const isGlobal = (each: Relation): boolean => /^(global|directory)$/.test(kinds.get(each)?.kind ?? '')
+  const referrer = links.find(({ from, to }) => to === table && isGlobal(from))?.from
+  if (referrer !== undefined)
+    return `${formatTable(referrer)} is in every region, and refers to it: list it under "directory" if you will restrict tenants`
+  const slug = uniqueText(table, kinds.get(table)?.column ?? '')
+  return slug === undefined || kinds.keys().some(isGlobal)
+    ? undefined
+    : `two regions can accept the same ${slug}, because claims need a global table: add one, which may stay empty`
 }
 
 /** Names a unique key across tenants whose values people or clients choose, such as a slug. */
@@ -172,16 +188,49 @@ function childKind(parents: readonly Link[], tenant: Tenant, kinds: Kinds): Kind
   for (const { from, to, key } of parents) {
     const column = key.columns[key.targetColumns.indexOf(kinds.get(to)?.column ?? '')]
     if (column === undefined) continue
-    const doubt = columnOf(from, column)?.notNull ? undefined : nullDoubt(column)
+    const doubt = columnOf(from, column)?.notNull ? undefined : nullDoubt([column])
     return { kind: 'tenant', column, reason: `${column} is the tenant of ${formatTable(to)}`, doubt }
   }
   const [best, ...others] = parents.toSorted((a, b) => rank(b) - rank(a))
   if (best === undefined) throw new Error('assertion: a child has no parent')
   const [via = ''] = best.key.columns
-  const also = [...new Set(others.map(({ to }) => formatTable(to)))].join(', ')
-  const reason = `child of ${formatTable(best.to)}${also && `; also refers to ${also}`}`
-  const doubt = best.isRequired ? undefined : nullDoubt(via)
+  const reason = `child of ${formatTable(best.to)}${others.length > 0 ? `; also refers to ${targetsOf(others).join(', ')}` : ''}`
+  const doubt = best.isRequired ? undefined : nullDoubt([via])
   return { kind: 'tenant', column: tenant.column, via, reason, doubt }
+}
+
+const targetsOf = (links: readonly Link[]): string[] => [...new Set(links.map(({ to }) => formatTable(to)))]
+
+/**
+ * Gives a child all its possible parents, unless the first already gives each row a tenant. Otherwise the address of a bill
+ * would be a global row, because it has no cart, and would stay in regions that its tenant forbids.
+ */
+function addFurtherParents({ links }: SchemaGraph, kinds: Kinds): void {
+  const linksFrom = Map.groupBy(
+    links.filter(({ to }) => kinds.get(to)?.kind === 'tenant'),
+    ({ from }) => from,
+  )
+  const viaIn = ({ key }: Link): string => key.columns[0] ?? ''
+  const parentsOf = (table: Relation): Link[] =>
+    viaColumns(kinds.get(table) ?? {}).flatMap((via) => linksFrom.get(table)?.find((link) => viaIn(link) === via) ?? [])
+  const hasTenant = (table: Relation): boolean =>
+    kinds.get(table)?.via === undefined
+      ? columnOf(table, kinds.get(table)?.column)?.notNull === true
+      : parentsOf(table).some(({ to, isRequired }) => isRequired && hasTenant(to))
+  const descendsFrom = (table: Relation, ancestor: Relation): boolean => {
+    const above = new Set([table])
+    for (const each of above) for (const { to } of parentsOf(each)) above.add(to)
+    return above.has(ancestor)
+  }
+  for (const [table, kind] of kinds) {
+    if (kind.kind !== 'tenant' || kind.via === undefined || hasTenant(table)) continue
+    const further = (linksFrom.get(table) ?? []).filter(({ to }) => !descendsFrom(to, table))
+    const parents = [...new Set([...parentsOf(table), ...further])]
+    const columns = [...new Set(parents.map(viaIn))]
+    if (columns.length === 1) continue
+    const doubt = parents.some(({ isRequired }) => isRequired) ? undefined : nullDoubt(columns)
+    kinds.set(table, { ...kind, ...viaOf(columns), reason: `child of ${targetsOf(parents).join(' or ')}`, doubt })
+  }
 }
 
 function kindWithoutTenant({ links }: SchemaGraph, table: Relation, kinds: Kinds): Kind {
@@ -208,7 +257,7 @@ function withProblems({ relations, tables }: SchemaGraph, { registry }: Tenant, 
   const problemOf = (table: Relation, { kind, column = '', via }: Kind): string | undefined => {
     if (kind === 'local' || kind === 'shared') return undefined
     if (table.inherits) return 'uses INHERITS, which is not supported. Use declarative partitioning.'
-    if (kind === 'global' || via !== undefined) return undefined
+    if (kind === 'global' || kind === 'directory' || via !== undefined) return undefined
     const found = findSharded(relations, { ...table, column })
     if ('severity' in found) return found.message
     if (registryType === undefined || registryType === found.keyType) return undefined
