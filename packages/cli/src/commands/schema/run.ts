@@ -196,5 +196,6 @@ async function chosenKindsOf(keyspace: KeyspaceName, options: RunOptions): Promi
     ...(options[name] ?? []).map(tableNameOf),
     ...(file?.[name] ?? []),
   ]
-  return { tables: file?.tables ?? [], global: kind('global'), local: kind('local'), shared: kind('shared') }
+  const { tables = [], directory = [] } = file ?? {}
+  return { tables, directory, global: kind('global'), local: kind('local'), shared: kind('shared') }
 }

@@ -1,18 +1,19 @@
-import { codeOf, MeridianError } from '@meridian/topology'
-import { rows, value } from '../../db/connection.ts'
+import { codeOf, isMeridianError, MeridianError } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { NO_TENANT } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { formatTable, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { SESSION_SETTINGS } from '../../db/session-settings.ts'
-import { CLAIMS, TOMBSTONES } from '../../db/tables-file.ts'
+import { CLAIMS, TOMBSTONES, viaColumns } from '../../db/tables-file.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../../setup/catalog.ts'
 import { identityFindings } from '../../setup/check/identity-findings.ts'
 import { findReplicatedTable, findSharded } from '../../setup/check/table-findings.ts'
 import { childPlans } from '../../setup/children/child-steps.ts'
 import { withInstalledVia } from '../../setup/children/find-children.ts'
+import { readDirectory } from '../../setup/children/find-directory.ts'
 import { fenceSteps } from '../../setup/install/install.ts'
 import { migrateClaimsSql } from '../../stored/claims/index-sql.ts'
 import { readClaimSettings } from '../../stored/claims/settings.ts'
@@ -23,7 +24,8 @@ import { readInstallation } from '../../stored/installation.ts'
 import type { Installation } from '../../stored/installation.ts'
 import { ACCEPT_CHANGES } from '../../stored/sql/changes-sql.ts'
 import { COMPILE_CHILDREN, ORIGINAL_NAME } from '../../stored/sql/child-compile-sql.ts'
-import { CHILD_SQL, recordedColumn } from '../../stored/sql/child-sql.ts'
+import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
+import { recordDirectorySql, recordedColumn } from '../../stored/sql/kind-sql.ts'
 import { PRIVILEGES_SQL } from '../../stored/privileges.ts'
 import { TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import type { Filter } from '../../stored/state.ts'
@@ -46,13 +48,13 @@ import { interleaveOnly, returnSequences } from './sequences.ts'
 
 const IN_FAILED_TRANSACTION = '25P02'
 
-/** The kind of a new table, or of one that has gained the tenant column. */
+/** The kind of a new table, or the new kind of an existing one. */
 export interface Decision extends QualifiedName {
-  readonly kind: 'tenant' | 'global' | 'local' | 'shared'
-  /** The tenant column, if this is a tenant table. */
+  readonly kind: 'tenant' | 'directory' | 'global' | 'local' | 'shared'
+  /** The tenant column, if this is a tenant table, or a directory table without `via`. */
   readonly column?: string
-  /** The column of the foreign key to the parent, if this is a child. */
-  readonly via?: string
+  /** The columns of the foreign keys to the parents, if this is a child. */
+  readonly via?: NonNullable<ShardedTable['via']>
   /** The reason for the decision, which is shown to the user. */
   readonly why: string
 }
@@ -130,10 +132,9 @@ export async function settle(
     await db.query(sql)
   }
   await db.query(beginSql(before, decisions))
-  // This table lists the children. It exists only once the database has had one.
-  if (await value(db, `select to_regclass('meridian.child_table')`))
-    await run(`${FORGET_CHILDREN}; ${COMPILE_CHILDREN}`)
+  await run(`${FORGET_CHILDREN}; ${COMPILE_CHILDREN}`)
   const installation = await readInstallation(db)
+  await assertDirectory(db, installation)
   const { keyType } = installation
   // Each child's foreign key column (`via`) comes from a new decision, or else from what the database has recorded.
   const tenantTables = await withInstalledVia(
@@ -221,6 +222,15 @@ async function assertSettled(db: Database, { tables }: Before): Promise<void> {
     throw refusal(table, 'it would exist in some databases only. DDL must not depend on rows that differ by region')
 }
 
+/** Export and erasure could no longer find a tenant's rows in a directory table that has lost its tenant column or its parent. */
+async function assertDirectory(db: Database, installation: Installation): Promise<void> {
+  await readDirectory(db, installation).catch((error: unknown) => {
+    if (!isMeridianError(error, 'CONFIG_INVALID')) throw error
+    const advice = `To change how it finds its tenant, first run: meridian schema kind ${installation.keyspace} TABLE --to global`
+    throw new MeridianError('INVALID_ARGUMENT', `after this change, the directory table ${error.message} ${advice}`)
+  })
+}
+
 /** Awaits all pipelined queries, so that none is sent after the rollback. Throws the error that aborted the transaction. */
 async function together<T extends readonly Promise<unknown>[] | []>(
   all: T,
@@ -245,6 +255,9 @@ const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
   delete from meridian.listed_table where (select relispartition from pg_class where oid = relation);
   delete from meridian.local_table where (select not relispartition from pg_class where oid = relation) is not true;
   delete from meridian.filled_table;
+  delete from meridian.directory_table where relation not in (select relation from meridian.listed_table);
+  update meridian.directory_table c set source_column = (select attname from ${recordedColumn('source')} renamed)
+  where source_column <> (select attname from ${recordedColumn('source')} renamed);
   update meridian.listed_table set tenant_column = attname from pg_attribute
   where attrelid = relation and attnum = (${quoteText(JSON.stringify(tenants))}::jsonb ->> attrelid::text)::int
     and not attisdropped and attname <> tenant_column`
@@ -259,16 +272,24 @@ const FORGET_CHILDREN = `delete from meridian.child_table c
       join meridian.listed_table parent on parent.relation = confrelid and parent.tenant_column <> '')`
 
 /** SQL that records a table's kind. `filled_table` says that every database has the rows, so no initial copy is needed. */
-function listSql({ kind, column, ...table }: Omit<Decision, 'why'>): string {
+function listSql(table: Omit<Decision, 'why'>): string {
+  const { kind, column = NO_TENANT } = table
   const relation = `${quoteText(quoteTable(table))}::regclass`
   if (kind === 'local') return `insert into meridian.local_table values (${relation})`
   if (kind === 'shared') return `insert into meridian.listed_table values (${relation}, null)`
   return `${unfenceSql(relation)};
     lock table ${quoteTable(table)} in share row exclusive mode;
     insert into meridian.filled_table values (${relation});
-    insert into meridian.listed_table values (${relation}, ${quoteText(column ?? NO_TENANT)})
-      on conflict (relation) do update set tenant_column = excluded.tenant_column`
+    insert into meridian.listed_table values (${relation}, ${quoteText(kind === 'tenant' ? column : NO_TENANT)})
+      on conflict (relation) do update set tenant_column = excluded.tenant_column;
+    ${directorySql(table)}`
 }
+
+/** SQL that records whether a replicated table is a directory table. Replication does not know the difference. */
+const directorySql = (table: Omit<Decision, 'why'>): string =>
+  table.kind === 'directory'
+    ? recordDirectorySql(table)
+    : `delete from meridian.directory_table where relation = ${quoteText(quoteTable(table))}::regclass`
 
 /**
  * SQL that restores the modes of Meridian's triggers, which a migration's `DISABLE` or `ENABLE TRIGGER ALL` may have changed.
@@ -311,6 +332,7 @@ async function withAncestors(
   all: readonly ShardedTable[],
   children: readonly QualifiedName[],
 ): Promise<ShardedTable[]> {
+  const links = all.flatMap((table) => viaColumns(table).map((via) => ({ child: quoteTable(table), via })))
   const found = await rows<QualifiedName>(
     db,
     `with recursive link as materialized (
@@ -319,7 +341,7 @@ async function withAncestors(
          join pg_constraint on conrelid = child and contype = 'f' and attnum = any(conkey)
      ), needed (relation) as (select unnest($1::regclass[]) union select parent from needed join link on child = relation)
      select nspname as schema, relname as name from needed join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace`,
-    [children.map(quoteTable), all.map(quoteTable), all.map(({ via }) => via ?? null)],
+    [children.map(quoteTable), links.map(({ child }) => child), links.map(({ via }) => via)],
   )
   return all.filter((table) => found.some((each) => isSame(each, table)))
 }

@@ -2,7 +2,8 @@ import { rows } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { formatTable, quoteTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
-import type { ShardedTable, Tables } from '../../../db/tables-file.ts'
+import { viaColumns, viaOf } from '../../../db/tables-file.ts'
+import type { DirectoryTable, ShardedTable, Tables } from '../../../db/tables-file.ts'
 import { isSame, readRelations } from '../../../setup/catalog.ts'
 import type { ForeignKey, Relation } from '../../../setup/catalog.ts'
 import { isHistory, isOfQueueLibrary, isUsers } from '../../../setup/inspect/known-tables.ts'
@@ -17,11 +18,12 @@ import type { Decision } from '../settle.ts'
 // are:
 // - `tenant`: distributed by a tenant column. A child gets that column from its parent, through the foreign key column `via`.
 // - `global`: written in one region, and replicated to all. This is the default.
+// - `directory`: a global table whose rows belong to tenants. Only the user chooses this, and no guess changes it.
 // - `shared`: not replicated, but filled alike in every region.
 // - `local`: not replicated, with each region's own rows.
 
 /** The kinds that the user has chosen for new tables, by options such as `--local TABLE`. `tables` lists the tenant tables. */
-export type ChosenKinds = Partial<Pick<Tables, 'tables' | 'global' | 'local' | 'shared'>>
+export type ChosenKinds = Partial<Pick<Tables, 'tables' | 'directory' | 'global' | 'local' | 'shared'>>
 
 /** A table's `kind`, its tenant `column` and `via` if it has them, and `why` it was chosen, in words for the user. */
 type Kind = Omit<Decision, 'schema' | 'name'>
@@ -45,7 +47,8 @@ select nspname as schema, relname as name, old is null as "isNew",
 from pg_class c join pg_namespace n on n.oid = relnamespace,
   lateral (select case when $1::jsonb -> c.oid::text ->> 2 = 'false' then ($1::jsonb -> c.oid::text ->> 1)::int end as old) before
 where relkind in ('r', 'p') and not relispartition and ${OF_APPLICATION}
-  and (old is null or c.oid in (select relation from meridian.listed_table where tenant_column = '') and (
+  and (old is null or c.oid in (select relation from meridian.listed_table where tenant_column = ''
+    except select relation from meridian.directory_table) and (
     relnatts > old or c.oid in (select conrelid from pg_constraint where confrelid in (${REDEFINED}))))
 order by c.oid`
 
@@ -81,12 +84,12 @@ export async function decideKinds(
     return relation === undefined ? [] : [{ ...relation, ...table }]
   })
   // The existing tenant tables, each with its tenant column.
-  const { tables } = await readInstallation(db)
+  const { keyspace, tables, directory = [] } = await readInstallation(db)
   // The names of tenant columns, most common first. `id` is left out: it is the tenant column of the table of tenants, but
   // most other tables have an unrelated `id`.
-  const columns = [...Map.groupBy([...tables, ...(chosenKinds.tables ?? [])], ({ column }) => column)]
+  const columns = [...Map.groupBy([...tables, ...directory, ...(chosenKinds.tables ?? [])], ({ column }) => column)]
     .toSorted(([, a], [, b]) => b.length - a.length)
-    .flatMap(([column]) => (column === 'id' ? [] : [column]))
+    .flatMap(([column]) => (column === 'id' || column === undefined ? [] : [column]))
   const kinds = new Map(
     candidates.flatMap((table) =>
       [ownKind(table, chosenKinds, columns)].flatMap((kind) => (kind ? [[table, kind] as const] : [])),
@@ -94,10 +97,18 @@ export async function decideKinds(
   )
   addChildren(candidates, kinds, tables, columns[0] ?? 'tenant_id')
   return candidates.flatMap((table) => {
-    const kind = kinds.get(table) ?? { kind: 'global', why: 'it has no tenant' }
-    // An existing global table needs a decision only if it becomes a tenant table.
-    return table.isNew || kind.kind === 'tenant' ? [{ schema: table.schema, name: table.name, ...kind }] : []
+    const kind = kinds.get(table) ?? { kind: 'global', why: whyGlobal(table, directory, keyspace) }
+    // An existing global table needs a decision only if its rows get tenants.
+    const isNeeded = table.isNew || kind.kind === 'tenant' || kind.kind === 'directory'
+    return isNeeded ? [{ schema: table.schema, name: table.name, ...kind }] : []
   })
+}
+
+function whyGlobal(table: Candidate, directory: readonly DirectoryTable[], keyspace: string): string {
+  const key = table.foreignKeys.find(({ target }) => named(directory, target))
+  if (key === undefined) return 'it has no tenant'
+  const command = `meridian schema kind ${keyspace} ${formatTable(table)} --to directory --via ${key.columns[0]}`
+  return `it has no tenant. If its rows belong to the tenants of ${formatTable(key.target)}, run: ${command}`
 }
 
 /** Whether all these columns are NOT NULL. */
@@ -107,11 +118,19 @@ const isRequired = ({ columns }: Relation, names: readonly string[]): boolean =>
 /** Decides a table's kind without regard to its parents. Undefined leaves it to {@link addChildren}, or to the default. */
 function ownKind(table: Candidate, chosenKinds: ChosenKinds, columns: readonly string[]): Kind | undefined {
   const why = 'you said so'
+  const hasKey = (via: string): boolean => table.foreignKeys.some((key) => key.columns.includes(via))
+  // A chosen directory table is listed as global too, and stays so until it has its column or its foreign keys.
+  const chosen = named(chosenKinds.directory, table)
+  if (
+    chosen &&
+    (chosen.via ? viaColumns(chosen).every(hasKey) : table.columns.some(({ name }) => name === chosen.column))
+  )
+    return { ...chosen, kind: 'directory', why }
   for (const kind of ['global', 'local', 'shared'] as const) if (named(chosenKinds[kind], table)) return { kind, why }
-  const { column: chosenColumn = '', via } = named(chosenKinds.tables, table) ?? {}
+  const { column: chosenColumn = '', via = [] } = named(chosenKinds.tables, table) ?? {}
+  const parents = viaColumns({ via }).filter(hasKey)
   // The user's choice of a tenant table takes effect once the table has the chosen foreign key, or gains the chosen column.
-  if (via !== undefined && table.foreignKeys.some((key) => key.columns.includes(via)))
-    return { kind: 'tenant', column: chosenColumn, via, why }
+  if (parents.length > 0) return { kind: 'tenant', column: chosenColumn, ...viaOf(parents), why }
   if (table.added.includes(chosenColumn)) return { kind: 'tenant', column: chosenColumn, why }
   if (isHistory(table) && table.foreignKeys.length === 0)
     return { kind: 'shared', why: 'it is the history of a migration tool' }
@@ -131,7 +150,7 @@ function ownKind(table: Candidate, chosenKinds: ChosenKinds, columns: readonly s
 /**
  * Makes each undecided table that references a tenant table a tenant table too, transitively. NOT NULL foreign keys come first,
  * because they give every row a parent, and so a tenant. A nullable one counts only when none of those is left, and only in a
- * new table.
+ * new table. Each of its other keys is then a parent too, because a row with only that parent would otherwise be global.
  *
  * @param column the name of the tenant column that is added to a child
  */
@@ -148,7 +167,9 @@ function addChildren(
     table.foreignKeys.flatMap((key) => {
       const parent = named(candidates, key.target)
       const isNew = key.columns.some((name) => table.added.includes(name))
-      const tenant = (parent && kinds.get(parent)?.column) ?? (isNew ? named(listed, key.target)?.column : undefined)
+      const kind = parent && kinds.get(parent)
+      const tenant =
+        (kind?.kind === 'tenant' ? kind.column : undefined) ?? (isNew ? named(listed, key.target)?.column : undefined)
       return tenant === undefined || key.nulled.length > 0 ? [] : [{ table, key, tenant }]
     })
   for (;;) {
@@ -158,16 +179,15 @@ function addChildren(
     if (link === undefined) return
     const { table, key, tenant } = link
     // `own` is set if the foreign key includes the parent's tenant column. The child then has a tenant column already.
-    const [own, parent, [via = '']] = [
-      key.columns[key.targetColumns.indexOf(tenant)],
-      formatTable(key.target),
-      key.columns,
-    ]
+    const own = key.columns[key.targetColumns.indexOf(tenant)]
+    const keys = isRequired(table, key.columns) ? [key] : linksOf(table).map((each) => each.key)
+    const via = [...new Set(keys.flatMap(({ columns }) => columns.slice(0, 1)))]
+    const parents = keys.map(({ target, columns }) => `${formatTable(target)} by ${columns[0]}`).join(' or of ')
     kinds.set(
       table,
       own === undefined
-        ? { kind: 'tenant', column, via, why: `it is a child of ${parent} by ${via}, and gets the column ${column}` }
-        : { kind: 'tenant', column: own, why: `${own} is the tenant of ${parent}` },
+        ? { kind: 'tenant', column, ...viaOf(via), why: `it is a child of ${parents}, and gets the column ${column}` }
+        : { kind: 'tenant', column: own, why: `${own} is the tenant of ${formatTable(key.target)}` },
     )
   }
 }
