@@ -373,6 +373,7 @@ export const ACCESS: AccessTable = {
     listTenantTax: { permission: 'status:read' },
     getTenantTax: { permission: 'status:read' },
     getTraffic: { permission: 'status:read' },
+    listCrossings: { permission: 'status:read' },
   },
   UsageService: {
     reportUsage: inOwnRegion('usage:report'),

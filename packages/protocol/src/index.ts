@@ -25,3 +25,5 @@ export { compressRecords, recordsOfChunk } from './snapshot-chunk.ts'
 export { fromStoredSubject, toStoredSubject } from './subjects.ts'
 /** @internal */
 export { refusedStatementText } from './refused-statement.ts'
+/** @internal */
+export { adviceLines } from './advice-lines.ts'

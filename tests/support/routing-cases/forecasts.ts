@@ -79,7 +79,7 @@ export class Forecasts {
   /** Reports the recorded statements to both regions, as their proxies would. Each text begins with its rehearsal's number. */
   async report(): Promise<void> {
     const statements = [...this.#rehearsals.values()].flatMap(({ recorded }, at) =>
-      recorded.map((each) => ({ ...each, text: `${at} ${each.text}`, calls: 1, agoMs: 0 })),
+      recorded.map((each) => ({ ...each, text: `${at} ${each.text}`, calls: 1, agoMs: 0, remedies: [] })),
     )
     const usage = {
       keyspace: 'shop',
@@ -112,7 +112,8 @@ export class Forecasts {
     const idOf = ({ region, text }): string => `${region} ${Number.parseInt(text)}`
     for (const id of announced.forwardedStatements.map(idOf))
       this.#announced.set(id, this.#announced.get(id) ?? 'forwarded')
-    for (const id of announced.brokenStatements.map(idOf)) this.#announced.set(id, 'refused')
+    for (const id of [...announced.brokenStatements, ...announced.riskyStatements].map(idOf))
+      this.#announced.set(id, 'refused')
   }
 
   ofDryRuns(given: RoutingCase): Verdict {

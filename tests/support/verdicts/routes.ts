@@ -36,6 +36,7 @@ export const ROUTES: readonly Question[] = [
   ['GET /v1/keyspaces/shop/tenants/20', [/^(?!.*"size").*"unasked":\[\{"region":"ap-southeast"/]],
   ['GET /v1/regions/ap-southeast:listLocalData', [/"unknown":"[^"]/]],
   ['GET /v1/keyspaces/shop/tax', [NO_COUNTS]],
+  ['GET /v1/keyspaces/shop/crossings', ['the statements of ap-southeast are unknown']],
   ['GET /v1/keyspaces/shop/tenants/20/tax', [NO_COUNTS]],
   ['GET /v1/keyspaces/shop/advice', [NO_COUNTS, '"withheld":"too many counts']],
   ['GET /v1/keyspaces/shop/tenants/20/saving', [NO_COUNTS]],

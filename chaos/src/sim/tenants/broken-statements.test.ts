@@ -15,8 +15,22 @@ import { TenantWorld } from './tenant-world.ts'
 vi.setConfig({ testTimeout: 300_000 })
 
 const CALL = { timeoutMs: 10_000 }
-const LOCK = { text: 'select from jobs for update', need: 'one-owner', why: 'locks rows', calls: 3, agoMs: 0 }
-const COUNT = { text: 'select count(*) from jobs', need: 'complete-copy', why: 'reads all', calls: 9, agoMs: 0 }
+const LOCK = {
+  text: 'select from jobs for update',
+  need: 'one-owner',
+  why: 'locks rows',
+  calls: 3,
+  agoMs: 0,
+  remedies: [],
+}
+const COUNT = {
+  text: 'select count(*) from jobs',
+  need: 'complete-copy',
+  why: 'reads all',
+  calls: 9,
+  agoMs: 0,
+  remedies: [],
+}
 const MAX = { ...COUNT, text: 'select max(id) from jobs', route: 'forwarded' }
 
 test('a placement that would break statements of real traffic names them, and needs force', async () => {

@@ -147,6 +147,7 @@ test('the help lists these commands', () => {
     'takeovers status',
     'tax',
     'tax tenants',
+    'tax statements',
     'tenant',
     'tenant advise',
     'tenant erase',

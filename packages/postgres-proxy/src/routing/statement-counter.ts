@@ -2,14 +2,29 @@
 // affect. `session-router.ts` reports statements here as it sends them. Nothing here changes a route. A need is a condition on
 // where tenants live, such as that one database owns them all. `TransactionNeeds` derives the needs of a statement, given the
 // earlier ones of its transaction block, and `catalog.seen` sums them up for all sessions of the proxy.
+//
+// It also counts the statements that cross the WAN, for `meridian tax statements`: those that are sent to another region, and
+// those for whose rows other regions are asked (probed).
 
 import { systemClock } from '@meridian/loop'
 import { TransactionNeeds } from '@meridian/postgres/forecast'
+import type { Crossed } from '@meridian/postgres/forecast'
+import { ROUTES } from '@meridian/postgres/routing'
 import type { PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 import { IDLE } from '../wire/messages.ts'
+import type { Admitted } from './admit.ts'
 import { isCatalogFresh } from './facts/catalog.ts'
 import type { RoutedSession } from './routed-session.ts'
+
+/** What the proxy has done so far for a statement that needs another region. */
+interface Crossing {
+  readonly analysis: StatementAnalysis
+  readonly sinceMs: number
+  isProbed?: true
+  /** Why the statement has first left its database. */
+  route?: keyof typeof ROUTES
+}
 
 /**
  * Counts the statements that depend on where tenants live, so that the dry run of a move can name them. A session gets a new
@@ -24,6 +39,43 @@ export class StatementCounter {
    * first.
    */
   #isInBlock: boolean | undefined
+  /** The crossing of the client's current statement. It outlasts the replay of the statements before that one. */
+  #crossing: Crossing | undefined
+  /** Each counts a crossing whose statement was sent, once the database has answered. */
+  #unanswered: (() => void)[] = []
+
+  /** Notes a verdict on the client's current statement, which may get several. */
+  routed({ admission, route, analyzed }: Admitted): void {
+    if (route === undefined || analyzed === undefined) return
+    const isProbed = route.kind === 'ask' && route.reason === 'probes' && route.extent === 'remote'
+    const leaves = route.kind === 'go' && (route.to === 'owner' || route.to === 'home' || route.to === 'complete-copy')
+    if (!isProbed && !(leaves && admission.kind !== 'refuse')) return
+    const crossing = (this.#crossing ??= { analysis: analyzed.analysis, sinceMs: systemClock.nowMs() })
+    if (leaves) crossing.route ??= route.reason
+    else crossing.isProbed = true
+  }
+
+  /** Notes that the client's current statement is sent for the first time. `countRefusal` counts a refused one. */
+  sent({ destinations, server }: RoutedSession, isRefused: boolean): void {
+    const crossing = this.#crossing
+    this.#crossing = undefined
+    if (crossing === undefined || isRefused) return
+    const { analysis, sinceMs, isProbed } = crossing
+    // A statement that has only waited for its tenant's fence, or has returned to the proxy's region, was not forwarded.
+    const route = server.address === destinations.reading.address ? undefined : crossing.route
+    if (route === undefined && isProbed === undefined) return
+    const crossed: Crossed = {
+      outcome: route === undefined ? 'probed' : 'forwarded',
+      reason: route ?? 'asks-all-owners',
+      why: whyCrossed(analysis, route),
+    }
+    this.#unanswered.push(() => destinations.catalog.seen.cross(analysis, crossed, systemClock.nowMs() - sinceMs))
+  }
+
+  /** Notes that the database has answered all statements. */
+  answered(): void {
+    if (this.#unanswered.length > 0) for (const count of this.#unanswered.splice(0)) count()
+  }
 
   /** Counts a statement that has been analyzed for its route. */
   count(session: RoutedSession, analysis: StatementAnalysis, regional: readonly PerDatabase[]): void {
@@ -69,4 +121,11 @@ export class StatementCounter {
     if (shape?.begins === true) this.#isInBlock = true
     return this.#isInBlock ?? exchange.status !== IDLE
   }
+}
+
+function whyCrossed({ why, pins }: StatementAnalysis, route: keyof typeof ROUTES | undefined): string {
+  if (route !== undefined && route !== 'needs-complete-copy') return ROUTES[route].replaceAll('`', '')
+  const key = pins.find((pin) => pin.key)?.key
+  const cause = key && `names a row by ${key.table}.${key.column}, and this region lacks that row`
+  return `The statement ${why ?? cause ?? 'names tenants of several regions'}.`
 }

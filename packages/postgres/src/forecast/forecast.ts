@@ -2,13 +2,13 @@ import { codeOf, counted, messageOf } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { isMarked } from '../db/own-statements.ts'
-import { quoteName, quoteTable } from '../db/quoting.ts'
+import { quoteName } from '../db/quoting.ts'
 import { findOriginalState } from '../stored/original-state.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { Analyzer } from '../statements/analyzer.ts'
 import { UNLISTED_CATALOG_SQL } from '../statements/catalog-sql.ts'
 import { parseCatalog } from '../statements/catalog.ts'
-import type { Catalog } from '../statements/catalog.ts'
+import { missingIndexes } from './missing-keys.ts'
 import { needsOf } from './need.ts'
 import type { Need, Needed } from './need.ts'
 import { shownText } from './seen.ts'
@@ -188,25 +188,6 @@ async function readHistory(db: Database): Promise<History> {
   }
 }
 
-/**
- * Returns the indexes with which a statement that compares a unique column by `upper` or `lower` could find its tenant.
- * `probePlan` is set if the statement's values name no tenant, and has its conditions (`filter`) for each mention (use) of a
- * table.
- */
-function missingIndexes({ probePlan }: StatementAnalysis, catalog: Catalog): string[] {
-  return (probePlan?.uses ?? []).flatMap(({ table, tenant, pins, filter }) => {
-    // Skip a table that has no tenant column, or whose tenants the statement names already (`pins`).
-    if (tenant === undefined || pins !== undefined || filter.kind !== 'and') return []
-    // `keys` are the columns that are unique by themselves. `ofColumn` is the function around a column, `upper` or `lower`.
-    const keys = catalog.tables.get(table.name)?.find(({ stored }) => stored.schema === table.schema)?.keys
-    return filter.parts.flatMap((part) =>
-      part.kind === 'comparison' && part.operator === '=' && part.ofColumn && keys?.has(part.column)
-        ? `create unique index on ${quoteTable(table)} (${part.ofColumn}(${quoteName(part.column)}));`
-        : [],
-    )
-  })
-}
-
 /** Whether the proxy can still serve a statement in a database that lacks tenants, by forwarding it or by asking all owners. */
 const isServed = ({ route }: RankedStatement): boolean => route === 'forwarded' || route === 'probed'
 
@@ -261,7 +242,7 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     }
     return [...byText.values()].toSorted((a, b) => b.calls - a.calls || a.text.localeCompare(b.text))
   }
-  const needy = ranked((analysis) => needsOf(analysis))
+  const needy = ranked((analysis) => needsOf(analysis).map(({ dependsOnRows: _, ...needed }) => needed))
   const having = (...needs: (Need | null)[]): RankedStatement[] => needy.filter(({ need }) => needs.includes(need))
   const unknown = [...unseen, ...unparsedNotes(unparsed)]
   const isIdle =

@@ -9,3 +9,5 @@ export type { Forecast, RankedStatement } from './forecast.ts'
 export { SeenStatements, shownText } from './seen.ts'
 /** @internal */
 export { TransactionNeeds } from './transaction-needs.ts'
+/** @internal */
+export type { Crossed } from './seen.ts'

@@ -7,10 +7,12 @@
 // declared one to the proxy. A statement's reach is `open` if nothing confines it to certain tenants. Pins are the values that do
 // confine it, and probes are queries with its own conditions, which find its tenants.
 
+import type { ProbeExtent } from '../routing/facts.ts'
 import { USES } from '../routing/per-database.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import type { PerDatabase } from '../statements/effects.ts'
 import { partsOf } from '../statements/parts.ts'
+import { mayProbesNarrow } from './narrowing.ts'
 import { selectionOf, tryOut } from './trial.ts'
 import type { Circumstances, Outcome, Placement } from './trial.ts'
 
@@ -59,6 +61,8 @@ export interface Needed {
    * - `probed`: none, as long as the statement's rows have one owner, because the proxy can ask all owners for them.
    */
   readonly route?: 'forwarded' | 'owner' | 'probed' | undefined
+  /** If the need is not met, probes may still serve the statement, so that it fails only if its rows have two owners. */
+  readonly dependsOnRows?: true
 }
 
 /**
@@ -105,7 +109,15 @@ function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): N
   const afterSplit = alone(SPLIT)
   const ofHome = needOfHome(analysis, hasTenant, afterSplit.isRefused, alone)
   // No later move or restriction matters to a statement that the first move breaks.
-  if (afterSplit.isRefused) return [{ need: 'one-owner', why: whyOneOwner(narrowed, afterSplit) }, ...ofHome]
+  const mayNarrow = mayProbesNarrow(analysis, 'remote')
+  if (afterSplit.isRefused) {
+    const needed: Needed = { need: 'one-owner', why: whyOneOwner(narrowed, afterSplit) }
+    // The trial counts on probes only if they are sure to find few tenants. This one assumes that they have.
+    const selection: ProbeExtent = mayProbesNarrow(analysis, 'local') ? 'local' : 'remote'
+    const lucky = { ...analysis, probePlan: analysis.probePlan && { ...analysis.probePlan, selection } }
+    const mayPass = mayNarrow && !tryOut(lucky, { ...circumstances, bond: undefined }, SPLIT).isRefused
+    return [mayPass ? { ...needed, dependsOnRows: true } : needed, ...ofHome]
+  }
 
   const needs: Needed[] = []
   const ofRows = needOfRows(narrowed, hasTenant, (placement) => tryOut(analysis, circumstances, placement))
@@ -114,7 +126,7 @@ function findNeeds(analysis: StatementAnalysis, circumstances: Circumstances): N
   // Without a session's tenant, `rows-of-one-owner` already says that a move can break the statement.
   if (afterMove.isRefused && (hasTenant || ofRows?.need !== 'rows-of-one-owner'))
     needs.push({ need: 'tenant-at-home', why: useIn(afterMove) ?? whyTenantAtHome(narrowed) })
-  if (ofRows !== undefined) needs.push(ofRows)
+  if (ofRows !== undefined) needs.push(mayNarrow ? { ...ofRows, dependsOnRows: true } : ofRows)
   return [...needs, ...ofHome]
 }
 

@@ -79,7 +79,7 @@ export class TransactionNeeds {
       const isRead = need === 'complete-copy' || need === 'row-in-copy'
       if (bond === undefined || !isRead || route === 'probed') return needed
       const earlier = this.#regional ?? atHome ?? `${this.#tenant} rows of a tenant`
-      return { need, why: `${why}, in a transaction that ${earlier}`, route }
+      return { ...needed, why: `${why}, in a transaction that ${earlier}` }
     })
   }
 

@@ -104,6 +104,7 @@ async function follow(
     request,
     { caller: undefined, signal },
     {
+      isAutomatic: true,
       guards: [{ kind: 'mod-revision', key, equals: world.revision }],
       operations: [{ kind: 'put', key, value: followedCodec.encode(followed) }],
     },

@@ -5,6 +5,7 @@ import {
   UsageServiceDefinition,
 } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
+import { listCrossings } from '../statements/list-crossings.ts'
 import { RefusalWatch } from '../statements/refusal-watch.ts'
 import { probeHandlers, taxHandlers } from '../tax/handlers.ts'
 import { getTenantTax, getTraffic, listTenantTax } from '../tenant-tax/tenant-taxes.ts'
@@ -25,6 +26,7 @@ export const tax = feature<{ readonly refusalWatch: RefusalWatch }>({
       listTenantTax: async (request, { signal }) => listTenantTax(parts(), request, signal),
       getTenantTax: async (request, { signal }) => getTenantTax(parts(), request, signal),
       getTraffic: async (request, { signal }) => getTraffic(parts(), request, signal),
+      listCrossings: async (request, { signal }) => listCrossings(parts(), request, signal),
     }),
   ],
 })

@@ -1,9 +1,11 @@
+import { adviceLines } from '@meridian/protocol'
 import type { BrokenStatement, PlaceTenantsResponse } from '@meridian/protocol'
 import { counted, formatMs, MeridianError, messageOf } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import type { Outcome } from '../home/home-copies.ts'
 import type { Breakage } from '../home/mixed-writes.ts'
 import type { ServerParts } from '../server-parts.ts'
+import { adviceFor, withCommands } from './advice.ts'
 import { fatesOf } from './fates.ts'
 import { statementsOf } from './gather-statements.ts'
 import type { GatherParts } from './gather-statements.ts'
@@ -18,8 +20,11 @@ export type StatementParts = GatherParts & Pick<ServerParts, 'wallMs'>
 
 const REFUSED = 'would be refused in'
 
-const lineOf = (fate: string, { text, region, why, effect, calls }: BrokenStatement): string =>
-  `${fate} ${region} ${effect}: ${text || '(an unreadable statement)'} [${counted(calls, 'call')} seen; it ${why}]`
+const lineOf = (fate: string, { text, region, why, effect, calls, remedies }: BrokenStatement): string =>
+  [
+    `${fate} ${region} ${effect}: ${text || '(an unreadable statement)'} [${counted(calls, 'call')} seen; it ${why}]`,
+    ...remedies.map((remedy) => remedy.text),
+  ].join(' ')
 
 function linesOf(fate: string, statements: readonly BrokenStatement[]): string[] {
   const more = statements.length - NAMED_MAX
@@ -41,10 +46,13 @@ export async function brokenBy(
   outcome: Outcome,
   mixed: Promise<Omit<Breakage, 'warnings'>>,
   signal: AbortSignal,
-): Promise<Pick<PlaceTenantsResponse, 'brokenStatements' | 'forwardedStatements' | 'warnings'>> {
+): Promise<
+  Pick<PlaceTenantsResponse, 'brokenStatements' | 'riskyStatements' | 'forwardedStatements' | 'advice' | 'warnings'>
+> {
   const { ranges, regions } = server.globalView
   const fatesIn = fatesOf(ranges.list(keyspace), outcome)
   const broken: BrokenStatement[] = []
+  const risky: BrokenStatement[] = []
   const forwarded: BrokenStatement[] = []
   const ofMixed: BrokenStatement[] = []
   const unknown: string[] = []
@@ -58,11 +66,16 @@ export async function brokenBy(
       if (seen === undefined) return
       if (seen.countedMs === 0) unknown.push(`${unseen}: a proxy there does not count them. Upgrade it`)
       else if (seen.countedMs < TELLING_MS) young.set(region, seen.countedMs)
-      for (const { need, route, agoMs, ...statement } of seen.statements) {
-        const fate = fateOf({ need, route })
+      for (const { need, route, dependsOnRows, agoMs, ...statement } of seen.statements) {
+        const fate = fateOf({ need, route, dependsOnRows })
         if (fate === undefined) continue
-        const list = fate.kind === 'forwarded' ? forwarded : need === 'mixed-write' ? ofMixed : broken
-        list.push({ ...statement, region, effect: fate.effect, lastWallMs: server.wallMs() - agoMs })
+        const list = { forwarded, risky, refused: need === 'mixed-write' ? ofMixed : broken }[fate.kind]
+        list.push({
+          ...withCommands(statement, keyspace),
+          region,
+          effect: fate.effect,
+          lastWallMs: server.wallMs() - agoMs,
+        })
       }
     } catch (error) {
       unknown.push(`${unseen}: ${messageOf(error)}`)
@@ -72,22 +85,27 @@ export async function brokenBy(
   const { mixedWrites, countedSinceWallMs, canCommitMixed } = await mixed
   const twoPhase = canCommitMixed === true ? ofMixed.splice(0) : []
   if (mixedWrites.length > 0 || countedSinceWallMs === undefined) broken.push(...ofMixed.splice(0))
-  for (const list of [broken, forwarded, ofMixed, twoPhase])
+  for (const list of [broken, risky, forwarded, ofMixed, twoPhase])
     list.sort((a, b) => b.calls - a.calls || a.text.localeCompare(b.text) || a.region.localeCompare(b.region))
   const age =
     'statements that name no tenant may be refused after this change, because their rows may then be in several databases, as for an UPDATE of all tenants. ' +
-    `${broken.length + ofMixed.length + unknown.length === 0 ? 'No recorded statement would be refused, but the' : 'The'} proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. ` +
+    `${broken.length + risky.length + ofMixed.length + unknown.length === 0 ? 'No recorded statement would be refused, but the' : 'The'} proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. ` +
     'To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run'
+  const advice = adviceFor([...broken, ...risky, ...forwarded])
   return {
+    advice,
+    riskyStatements: risky.slice(0, LISTED_MAX),
     brokenStatements: broken.slice(0, LISTED_MAX),
     forwardedStatements: forwarded.slice(0, LISTED_MAX),
     warnings: [
       ...linesOf(REFUSED, broken),
+      ...linesOf('may be refused in', risky),
       ...ofMixed
         .slice(0, NAMED_MAX)
         .map((each) => lineOf(`counted only for other tenants so far, but ${REFUSED}`, each)),
       ...linesOf('would be forwarded across the WAN from', forwarded),
       ...twoPhase.slice(0, NAMED_MAX).map((each) => lineOf('would commit across the WAN in', each)),
+      ...adviceLines(advice),
       ...migrationWarnings(ranges.list(keyspace), outcome),
       ...unknown.toSorted(),
       ...(young.size > 0 ? [age] : []),

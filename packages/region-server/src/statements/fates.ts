@@ -4,16 +4,17 @@ import type { Outcome } from '../home/home-copies.ts'
 import type { Placement } from '../tenants/placement.ts'
 import { lostNeeds, offerTo } from './lost-needs.ts'
 
-/** What a change of placement does to a statement. `effect` says when, and why. */
+/** What a change of placement does to a statement. A `risky` one is refused only for certain rows. `effect` says when, and why. */
 interface Fate {
-  readonly kind: 'refused' | 'forwarded'
+  readonly kind: 'refused' | 'risky' | 'forwarded'
   readonly effect: string
 }
 
 /** Returns undefined for a statement that the change does not harm. */
-type FateOf = (statement: Pick<SeenStatement, 'need' | 'route'>) => Fate | undefined
+type FateOf = (statement: Pick<SeenStatement, 'need' | 'route' | 'dependsOnRows'>) => Fate | undefined
 
 const NO_COMPLETE_COPY = 'because no owner would have a copy of all tenants'
+const TWO_OWNERS = 'if its rows have two owners'
 
 const refused = (effect: string | undefined): Fate | undefined =>
   effect === undefined ? undefined : { kind: 'refused', effect }
@@ -43,12 +44,12 @@ export function fatesOf(ranges: readonly Placement[], outcome: Outcome): (region
   return (region) => {
     const lost = lostIn(region)
     if (lost.size === 0 && !endsForwarding && atOwner === undefined) return undefined
-    return ({ need, route }) => {
+    const atWorst: FateOf = ({ need, route }) => {
       if (need === 'mixed-write' || need === 'tenant-with-home')
         return lost.has('owner-at-home') ? refused(`for tenants that ${home.owner} would not own`) : undefined
       const effect = lost.get(need)
       if (route === 'probed') {
-        if (need === 'rows-of-one-owner' && lost.has('one-owner')) return refused('if its rows have two owners')
+        if (need === 'rows-of-one-owner' && lost.has('one-owner')) return refused(TWO_OWNERS)
         const cause = effect ?? (endsForwarding ? NO_COMPLETE_COPY : undefined)
         const when = need === 'complete-copy' && after.complete.length > 0 ? ' after a write' : ''
         return cause === undefined
@@ -65,6 +66,14 @@ export function fatesOf(ranges: readonly Placement[], outcome: Outcome): (region
       if (endsForwarding) return refused(NO_COMPLETE_COPY)
       if (effect === undefined || after.complete.length === 0) return refused(effect)
       return { kind: 'forwarded', effect: `to ${after.complete.join(' or ')} ${effect}` }
+    }
+    return (statement) => {
+      const fate = atWorst(statement)
+      if (fate?.kind !== 'refused') return fate
+      // Such a statement is refused only if it names a row of a restricted tenant, through the proxy of another region.
+      if (statement.need === 'row-in-copy') return { ...fate, kind: 'risky' }
+      if (statement.dependsOnRows !== true) return fate
+      return { kind: 'risky', effect: fate.effect === TWO_OWNERS ? TWO_OWNERS : `${TWO_OWNERS}, ${fate.effect}` }
     }
   }
 }

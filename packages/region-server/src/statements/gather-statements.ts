@@ -31,7 +31,13 @@ export async function statementsOf(
   const answers = results.flatMap((result) => (result.status === 'fulfilled' ? (result.value.statements ?? []) : []))
   if (answers.length === 0) return undefined
   const all: SeenStatement[] = answers.flatMap(({ statements }) => statements).toSorted((a, b) => a.calls - b.calls)
+  const counting = answers.flatMap(({ crossings }) => crossings ?? [])
+  const crossings = counting.flatMap(({ statements }) => statements).toSorted((a, b) => a.calls - b.calls)
   return {
+    crossings:
+      counting.length === 0
+        ? undefined
+        : { statements: [...new Map(crossings.map((each) => [`${each.outcome} ${each.text}`, each])).values()] },
     statements: [...new Map(all.map((each) => [`${each.need} ${each.route} ${each.text}`, each])).values()],
     countedMs: Math.max(...answers.map(({ countedMs }) => countedMs)),
   }

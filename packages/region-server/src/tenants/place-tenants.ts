@@ -59,6 +59,8 @@ const SUBJECT_CHARS_MAX = 200
 interface PlaceOptions extends Pick<JobStep, 'guards' | 'operations'> {
   /** The request moves the home: its only order is that for the global rows. */
   readonly isHome?: boolean
+  /** A policy has made the request, and no operator. */
+  readonly isAutomatic?: boolean
 }
 
 type CheckParts = GoalParts & AskParts & Pick<ServerParts, 'bounds' | 'globalStore'>
@@ -85,7 +87,7 @@ export async function placeTenants(
   server: CheckParts & PreviewParts & BeginParts,
   request: PlaceTenantsRequest,
   call: Call,
-  { isHome = false, ...joined }: PlaceOptions = {},
+  { isHome = false, isAutomatic = false, ...joined }: PlaceOptions = {},
 ): Promise<PlaceTenantsResponse> {
   const { tenants, validateOnly } = request
   if (tenants.length === 0) throw invalidField('tenants', 'no tenant is named')
@@ -109,7 +111,9 @@ export async function placeTenants(
       warnings: [],
       mixedWrites: [],
       brokenStatements: [],
+      riskyStatements: [],
       forwardedStatements: [],
+      advice: [],
     }
   if (known !== undefined)
     throw new MeridianError('OPERATION_REUSED', `operation id ${known.operation} was used before for another operation`)
@@ -117,7 +121,8 @@ export async function placeTenants(
   const checked = await check(server, { keyspace, type }, tenants, isHome, call)
   const { obstacles, ...answer } = await preview(server, checked, { isHome, validateOnly }, call.signal)
   const { goals } = checked
-  const { brokenStatements: broken } = answer
+  // Nobody reads the warnings of an automatic move, so it takes no risk.
+  const broken = isAutomatic ? [...answer.brokenStatements, ...answer.riskyStatements] : answer.brokenStatements
   // A move that would make statements of real traffic fail is refused, unless it is forced.
   const refusal = broken.length === 0 || request.force === true ? undefined : refusalOf(broken)
   // A dry run, or a request without goals, begins no job. It only reports what would stand in the way.

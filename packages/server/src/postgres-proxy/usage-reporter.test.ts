@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { countUsage } from './usage-metrics.ts'
 import { UsageReporter } from './usage-reporter.ts'
 
-const SEEN = [{ text: 'table a', need: 'complete-copy', why: 'reads a', calls: 1, agoMs: 0 } as const]
+const SEEN = [{ text: 'table a', need: 'complete-copy', why: 'reads a', calls: 1, agoMs: 0, remedies: [] } as const]
 
 function reporting(send: (server: string, report: ReportUsageRequest) => void) {
   const registry = new Registry()
@@ -19,7 +19,7 @@ function reporting(send: (server: string, report: ReportUsageRequest) => void) {
     servers: ['a', 'b'],
     send: (...call) => Promise.try(send, ...call),
     onRows: countUsage(registry),
-    statements: () => ({ list: () => SEEN }),
+    statements: () => ({ list: () => SEEN, crossings: () => [] }),
     clock: { nowMs: () => nowMs, sleep: () => Promise.resolve() },
   })
   const report = (...tenants: readonly string[]): Promise<void> => {
@@ -45,7 +45,7 @@ it('tells a server that comes back what it has missed, up to five minutes', asyn
   expect(reporter.failure).toBeUndefined()
   expect(got.map(({ sequence }) => sequence)).toEqual(Array.from({ length: 150 }, (_, at) => 51 + at))
   expect(got[0]).toMatchObject({ fromAgoMs: 300_000, toAgoMs: 298_000, rows: [{ tenant: 'é51', owner: 'us' }] })
-  expect(got.at(-1)?.statements).toEqual({ statements: SEEN, countedMs: 400_000 })
+  expect(got.at(-1)?.statements).toEqual({ statements: SEEN, crossings: { statements: [] }, countedMs: 400_000 })
 })
 
 it('names 20 tenants in its metrics, as text, for a minute', async () => {

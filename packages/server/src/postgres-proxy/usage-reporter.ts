@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto'
 import type { Clock } from '@meridian/loop'
 import type { SeenStatements } from '@meridian/postgres/forecast'
 import type { ProxyMeter, ServedKeyspace } from '@meridian/postgres-proxy'
-import type { ReportUsageRequest, UsageRow } from '@meridian/protocol'
+import type { Remedy, ReportUsageRequest, UsageRow } from '@meridian/protocol'
 import { countsOf, USAGE_EVERY_MS, UsageTable } from '@meridian/tax'
 import { isMeridianError, tenantAtOrAbove } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -43,8 +43,8 @@ export interface ReporterOptions {
   readonly send: (server: string, report: ReportUsageRequest) => Promise<unknown>
   /** Called with the rows of each report, for the proxy's own metrics. */
   readonly onRows: (rows: readonly UsageRow[]) => void
-  /** The statements that a move of tenants could break. Undefined if they are not counted. */
-  readonly statements?: () => Pick<SeenStatements, 'list'> | undefined
+  /** The statements that a move of tenants could break, and those that cross the WAN. Undefined if they are not counted. */
+  readonly statements?: () => Pick<SeenStatements, 'list' | 'crossings'> | undefined
   /** The statements that Meridian has refused lately, with an error that no retry resolves. */
   readonly refused?: Pick<SeenStatements['refused'], 'list'>
   readonly clock: Clock
@@ -115,7 +115,7 @@ export class UsageReporter implements ProxyMeter {
   }
 
   async #send(server: string, backlog: Backlog): Promise<void> {
-    const { clock, keyspace, proxy, proxies, send } = this.#options
+    const { clock, keyspace, proxy, proxies, region, send } = this.#options
     const { reports } = backlog
     for (let [report] = reports; report !== undefined; [report] = reports) {
       const { sequence, fromMs, toMs, rows } = report
@@ -125,7 +125,10 @@ export class UsageReporter implements ProxyMeter {
       const seen = this.#options.statements?.()
       // The list of statements is cumulative, so only the last report of a backlog carries it.
       const statements = seen && {
-        statements: reports.length > 1 ? [] : seen.list(),
+        statements: reports.length > 1 ? [] : seen.list().map(toWire),
+        crossings: {
+          statements: reports.length > 1 ? [] : seen.crossings().map((each) => ({ ...toWire(each), region })),
+        },
         countedMs: nowMs - this.#startedMs,
       }
       const refused = this.#options.refused?.list().map((each) => ({ ...each, keyspace: keyspace.name })) ?? []
@@ -142,5 +145,11 @@ export class UsageReporter implements ProxyMeter {
     }
   }
 }
+
+/** The server writes the command of each remedy. */
+const toWire = <Statement extends { remedies: Omit<Remedy, 'command'>[] }>(statement: Statement) => ({
+  ...statement,
+  remedies: statement.remedies.map((remedy) => ({ ...remedy, command: '' })),
+})
 
 const rowsIn = (reports: readonly Report[]): number => reports.reduce((sum, { rows }) => sum + rows.length, 0)

@@ -6,7 +6,9 @@ import type { CommandContext } from '../../program/program.ts'
 import { orderedList, sendOrders } from '../tenant/place.ts'
 import type { Change } from './plan.ts'
 
-type Forecast = Pick<PlaceTenantsResponse, 'brokenStatements' | 'forwardedStatements'> & { readonly keyspace: string }
+type Forecast = Pick<PlaceTenantsResponse, 'brokenStatements' | 'riskyStatements' | 'forwardedStatements'> & {
+  readonly keyspace: string
+}
 
 export const ordersOf = ({ tenants }: Extract<Change, { kind: 'place-tenants' }>): TenantOrder[] =>
   tenants.map(({ tenant, owner, standbys, residency = [] }) => ({
@@ -31,11 +33,16 @@ export async function forecastTenants(
     if (change.kind !== 'place-tenants') continue
     const { keyspace } = change
     try {
-      const { warnings, brokenStatements, forwardedStatements } = await sendOrders(context, client, keyspace, {
-        tenants: ordersOf(change),
-      })
+      const { warnings, brokenStatements, riskyStatements, forwardedStatements } = await sendOrders(
+        context,
+        client,
+        keyspace,
+        {
+          tenants: ordersOf(change),
+        },
+      )
       for (const warning of warnings) context.terminal.note(printable(warning))
-      forecasts.push({ keyspace, brokenStatements, forwardedStatements })
+      forecasts.push({ keyspace, brokenStatements, riskyStatements, forwardedStatements })
     } catch (error) {
       context.signal.throwIfAborted()
       if (!isMeridianError(error)) throw error

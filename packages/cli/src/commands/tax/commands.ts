@@ -9,6 +9,7 @@ import { taxJson, taxLines } from './print.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { showing, WATCH_HELP } from '../../ask/watching.ts'
+import { addTaxStatements } from './statements.ts'
 import { addTaxTenants } from './tenants.ts'
 
 /** Other packages may add commands below it. */
@@ -25,6 +26,7 @@ export function addTax(program: Command): void {
     .action(async (options: { watch?: boolean }, self: Command) => tax(contextOf(self), options.watch ?? false))
   withExamples(command, 'meridian tax', 'meridian tax --region us-east --watch')
   addTaxTenants(command)
+  addTaxStatements(command)
 }
 
 async function tax(context: CommandContext, watch: boolean): Promise<void> {

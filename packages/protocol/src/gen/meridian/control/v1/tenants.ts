@@ -6,8 +6,9 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { Remedy, SchemaAdvice } from "../../tax/v1/tenant_tax.ts";
 import { Operation } from "./operations.ts";
-import { GlobalReferences, KeySpan } from "./residency.ts";
+import { Directory, GlobalReferences, KeySpan } from "./residency.ts";
 
 export interface Tenant {
   tenant: string;
@@ -136,7 +137,17 @@ export interface PlaceTenantsResponse {
   /** Statements that would be forwarded to another region afterwards, the 1,000 most frequent. They prevent nothing. */
   forwardedStatements: BrokenStatement[];
   /** The global rows that refer to the restricted tenants, and stay in forbidden regions. Absent: there are none. */
-  globalReferences?: GlobalReferences | undefined;
+  globalReferences?:
+    | GlobalReferences
+    | undefined;
+  /** The directory tables, in which rows of the restricted tenants stay in forbidden regions. Absent: there are none. */
+  directory?:
+    | Directory
+    | undefined;
+  /** Statements that would be refused only for certain rows, the 1,000 most frequent. They prevent only automatic moves. */
+  riskyStatements: BrokenStatement[];
+  /** The changes of the schema that would spare the broken, risky and forwarded statements another region. */
+  advice: SchemaAdvice[];
 }
 
 /** A statement that proxies have seen in sessions without a tenant, within the last eight days. */
@@ -152,6 +163,8 @@ export interface BrokenStatement {
   /** At least so many: proxies may count only a sample. */
   calls: number;
   lastWallMs: number;
+  /** The statement needs all of them. */
+  remedies: Remedy[];
 }
 
 /** Committed transactions that wrote both a tenant and global rows of a table. */
@@ -232,6 +245,8 @@ export interface MoveHomeResponse {
   countedSinceWallMs?: number | undefined;
   brokenStatements: BrokenStatement[];
   forwardedStatements: BrokenStatement[];
+  riskyStatements: BrokenStatement[];
+  advice: SchemaAdvice[];
 }
 
 export interface DescribeTablesRequest {
@@ -345,6 +360,8 @@ export interface CountGlobalReferencesRequest {
 
 export interface CountGlobalReferencesResponse {
   counts: SpanReferences[];
+  /** Without regions. An agent of 0.7.0 sends none. */
+  directory?: Directory | undefined;
 }
 
 /** The global rows of one table that refer to the tenants of one span. */
@@ -1263,6 +1280,9 @@ function createBasePlaceTenantsResponse(): PlaceTenantsResponse {
     brokenStatements: [],
     forwardedStatements: [],
     globalReferences: undefined,
+    directory: undefined,
+    riskyStatements: [],
+    advice: [],
   };
 }
 
@@ -1297,6 +1317,15 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
     }
     if (message.globalReferences !== undefined) {
       GlobalReferences.encode(message.globalReferences, writer.uint32(82).fork()).join();
+    }
+    if (message.directory !== undefined) {
+      Directory.encode(message.directory, writer.uint32(90).fork()).join();
+    }
+    for (const v of message.riskyStatements) {
+      BrokenStatement.encode(v!, writer.uint32(98).fork()).join();
+    }
+    for (const v of message.advice) {
+      SchemaAdvice.encode(v!, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -1394,6 +1423,30 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
             message.globalReferences = GlobalReferences.decode(reader, reader.uint32());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.directory = Directory.decode(reader, reader.uint32());
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.riskyStatements.push(BrokenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.advice.push(SchemaAdvice.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1408,7 +1461,7 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
 };
 
 function createBaseBrokenStatement(): BrokenStatement {
-  return { text: "", region: "", why: "", effect: "", calls: 0, lastWallMs: 0 };
+  return { text: "", region: "", why: "", effect: "", calls: 0, lastWallMs: 0, remedies: [] };
 }
 
 export const BrokenStatement: MessageFns<BrokenStatement> = {
@@ -1430,6 +1483,9 @@ export const BrokenStatement: MessageFns<BrokenStatement> = {
     }
     if (message.lastWallMs !== 0) {
       writer.uint32(49).double(message.lastWallMs);
+    }
+    for (const v of message.remedies) {
+      Remedy.encode(v!, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -1493,6 +1549,14 @@ export const BrokenStatement: MessageFns<BrokenStatement> = {
             }
 
             message.lastWallMs = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.remedies.push(Remedy.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2072,6 +2136,8 @@ function createBaseMoveHomeResponse(): MoveHomeResponse {
     countedSinceWallMs: undefined,
     brokenStatements: [],
     forwardedStatements: [],
+    riskyStatements: [],
+    advice: [],
   };
 }
 
@@ -2103,6 +2169,12 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
     }
     for (const v of message.forwardedStatements) {
       BrokenStatement.encode(v!, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.riskyStatements) {
+      BrokenStatement.encode(v!, writer.uint32(82).fork()).join();
+    }
+    for (const v of message.advice) {
+      SchemaAdvice.encode(v!, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -2190,6 +2262,22 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
             }
 
             message.forwardedStatements.push(BrokenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.riskyStatements.push(BrokenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.advice.push(SchemaAdvice.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -3090,13 +3178,16 @@ export const CountGlobalReferencesRequest: MessageFns<CountGlobalReferencesReque
 };
 
 function createBaseCountGlobalReferencesResponse(): CountGlobalReferencesResponse {
-  return { counts: [] };
+  return { counts: [], directory: undefined };
 }
 
 export const CountGlobalReferencesResponse: MessageFns<CountGlobalReferencesResponse> = {
   encode(message: CountGlobalReferencesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.counts) {
       SpanReferences.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.directory !== undefined) {
+      Directory.encode(message.directory, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -3120,6 +3211,14 @@ export const CountGlobalReferencesResponse: MessageFns<CountGlobalReferencesResp
             }
 
             message.counts.push(SpanReferences.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.directory = Directory.decode(reader, reader.uint32());
             continue;
           }
         }

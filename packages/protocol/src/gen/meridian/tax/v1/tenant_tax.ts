@@ -209,6 +209,66 @@ export interface GetTrafficResponse {
   unknown: TaxGap[];
 }
 
+export interface ListCrossingsRequest {
+  keyspace: string;
+  /** Only the statements whose last call is at most this old. 0: eight days. Their counts include earlier calls. */
+  sinceMs: number;
+}
+
+export interface ListCrossingsResponse {
+  /** The most time first. A statement has one entry for each region and outcome. */
+  statements: Crossing[];
+  advice: SchemaAdvice[];
+  /** Why the statements of some regions may be missing. */
+  unknown: string[];
+}
+
+/** The executions of one statement that have needed another region, or were refused. */
+export interface Crossing {
+  /** Without literals and comments. Empty if it is not known. */
+  text: string;
+  /** "forwarded": it ran in another region. "probed": other regions were asked for its rows, and it ran in its own. Or "refused". */
+  outcome: string;
+  /** The name of the last route or refusal, such as needs-complete-copy. */
+  reason: string;
+  /** The cause in words. */
+  why: string;
+  calls: number;
+  /** How long its clients have waited for these calls. Refusals are not timed. */
+  totalMs: number;
+  /** Since its last call. */
+  agoMs: number;
+  /** The statement needs all of them. Empty for the first seconds, until the proxy has worked them out. */
+  remedies: Remedy[];
+  /** Of the proxies. */
+  region: string;
+}
+
+export interface Remedy {
+  /** "directory", "foreign-key", "index", "tenant-condition" or "other". */
+  kind: string;
+  text: string;
+  /** The tables to make directory tables. */
+  tables: ExposedTable[];
+  /** The statement that adds the key or the index. */
+  sql: string;
+  /** The line for a shell that makes the change. Empty if the remedy is no change of the schema. */
+  command: string;
+}
+
+export interface ExposedTable {
+  name: string;
+  /** Every region would store these columns of restricted tenants. */
+  columns: string[];
+}
+
+/** A change of the schema, and the statements that need it. Keys come first, then the directory tables with the most calls each. */
+export interface SchemaAdvice {
+  remedy: Remedy | undefined;
+  statements: number;
+  calls: number;
+}
+
 export interface UsageRow {
   /** Absent: sessions without a tenant, or the rest. */
   tenant?:
@@ -267,6 +327,12 @@ export interface SeenStatements {
   statements: SeenStatement[];
   /** For how long they have been counted. */
   countedMs: number;
+  /** Absent: a proxy does not count them. */
+  crossings?: Crossings | undefined;
+}
+
+export interface Crossings {
+  statements: Crossing[];
 }
 
 export interface SeenStatement {
@@ -276,6 +342,7 @@ export interface SeenStatement {
   need: string;
   /** It continues "This statement". */
   why: string;
+  /** From a proxy, 0 means that a change of the schema has made the earlier calls obsolete. That holds for a Crossing too. */
   calls: number;
   /** Since its last call. */
   agoMs: number;
@@ -283,7 +350,12 @@ export interface SeenStatement {
    * Which database must have the rows. "forwarded": any with a copy of all tenants. "owner": also the owner of the tenant that
    * the transaction writes. "probed": none, if the statement's rows have one owner. Absent: the session's database.
    */
-  route?: string | undefined;
+  route?:
+    | string
+    | undefined;
+  /** Probes may serve it although its need is not met, so it fails only if its rows have two owners. */
+  dependsOnRows?: boolean | undefined;
+  remedies: Remedy[];
 }
 
 export interface ReportUsageResponse {
@@ -1946,6 +2018,480 @@ export const GetTrafficResponse: MessageFns<GetTrafficResponse> = {
   },
 };
 
+function createBaseListCrossingsRequest(): ListCrossingsRequest {
+  return { keyspace: "", sinceMs: 0 };
+}
+
+export const ListCrossingsRequest: MessageFns<ListCrossingsRequest> = {
+  encode(message: ListCrossingsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(17).double(message.sinceMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListCrossingsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListCrossingsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.sinceMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListCrossingsResponse(): ListCrossingsResponse {
+  return { statements: [], advice: [], unknown: [] };
+}
+
+export const ListCrossingsResponse: MessageFns<ListCrossingsResponse> = {
+  encode(message: ListCrossingsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.statements) {
+      Crossing.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.advice) {
+      SchemaAdvice.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.unknown) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListCrossingsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListCrossingsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.statements.push(Crossing.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.advice.push(SchemaAdvice.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.unknown.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCrossing(): Crossing {
+  return { text: "", outcome: "", reason: "", why: "", calls: 0, totalMs: 0, agoMs: 0, remedies: [], region: "" };
+}
+
+export const Crossing: MessageFns<Crossing> = {
+  encode(message: Crossing, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.text !== "") {
+      writer.uint32(10).string(message.text);
+    }
+    if (message.outcome !== "") {
+      writer.uint32(18).string(message.outcome);
+    }
+    if (message.reason !== "") {
+      writer.uint32(26).string(message.reason);
+    }
+    if (message.why !== "") {
+      writer.uint32(34).string(message.why);
+    }
+    if (message.calls !== 0) {
+      writer.uint32(41).double(message.calls);
+    }
+    if (message.totalMs !== 0) {
+      writer.uint32(49).double(message.totalMs);
+    }
+    if (message.agoMs !== 0) {
+      writer.uint32(57).double(message.agoMs);
+    }
+    for (const v of message.remedies) {
+      Remedy.encode(v!, writer.uint32(66).fork()).join();
+    }
+    if (message.region !== "") {
+      writer.uint32(74).string(message.region);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Crossing {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCrossing();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.text = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.outcome = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.why = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.calls = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.totalMs = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.agoMs = reader.double();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.remedies.push(Remedy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRemedy(): Remedy {
+  return { kind: "", text: "", tables: [], sql: "", command: "" };
+}
+
+export const Remedy: MessageFns<Remedy> = {
+  encode(message: Remedy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.text !== "") {
+      writer.uint32(18).string(message.text);
+    }
+    for (const v of message.tables) {
+      ExposedTable.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.sql !== "") {
+      writer.uint32(34).string(message.sql);
+    }
+    if (message.command !== "") {
+      writer.uint32(42).string(message.command);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Remedy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemedy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.text = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.tables.push(ExposedTable.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.sql = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.command = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseExposedTable(): ExposedTable {
+  return { name: "", columns: [] };
+}
+
+export const ExposedTable: MessageFns<ExposedTable> = {
+  encode(message: ExposedTable, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    for (const v of message.columns) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExposedTable {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExposedTable();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.columns.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSchemaAdvice(): SchemaAdvice {
+  return { remedy: undefined, statements: 0, calls: 0 };
+}
+
+export const SchemaAdvice: MessageFns<SchemaAdvice> = {
+  encode(message: SchemaAdvice, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.remedy !== undefined) {
+      Remedy.encode(message.remedy, writer.uint32(10).fork()).join();
+    }
+    if (message.statements !== 0) {
+      writer.uint32(16).uint32(message.statements);
+    }
+    if (message.calls !== 0) {
+      writer.uint32(25).double(message.calls);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SchemaAdvice {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSchemaAdvice();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.remedy = Remedy.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.statements = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.calls = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseUsageRow(): UsageRow {
   return { tenant: undefined, isRest: false, owner: "", counts: [], estimated: false };
 }
@@ -2354,7 +2900,7 @@ export const RefusedStatement: MessageFns<RefusedStatement> = {
 };
 
 function createBaseSeenStatements(): SeenStatements {
-  return { statements: [], countedMs: 0 };
+  return { statements: [], countedMs: 0, crossings: undefined };
 }
 
 export const SeenStatements: MessageFns<SeenStatements> = {
@@ -2364,6 +2910,9 @@ export const SeenStatements: MessageFns<SeenStatements> = {
     }
     if (message.countedMs !== 0) {
       writer.uint32(17).double(message.countedMs);
+    }
+    if (message.crossings !== undefined) {
+      Crossings.encode(message.crossings, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -2397,6 +2946,60 @@ export const SeenStatements: MessageFns<SeenStatements> = {
             message.countedMs = reader.double();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.crossings = Crossings.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCrossings(): Crossings {
+  return { statements: [] };
+}
+
+export const Crossings: MessageFns<Crossings> = {
+  encode(message: Crossings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.statements) {
+      Crossing.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Crossings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCrossings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.statements.push(Crossing.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2411,7 +3014,7 @@ export const SeenStatements: MessageFns<SeenStatements> = {
 };
 
 function createBaseSeenStatement(): SeenStatement {
-  return { text: "", need: "", why: "", calls: 0, agoMs: 0, route: undefined };
+  return { text: "", need: "", why: "", calls: 0, agoMs: 0, route: undefined, dependsOnRows: undefined, remedies: [] };
 }
 
 export const SeenStatement: MessageFns<SeenStatement> = {
@@ -2433,6 +3036,12 @@ export const SeenStatement: MessageFns<SeenStatement> = {
     }
     if (message.route !== undefined) {
       writer.uint32(50).string(message.route);
+    }
+    if (message.dependsOnRows !== undefined) {
+      writer.uint32(56).bool(message.dependsOnRows);
+    }
+    for (const v of message.remedies) {
+      Remedy.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -2496,6 +3105,22 @@ export const SeenStatement: MessageFns<SeenStatement> = {
             }
 
             message.route = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.dependsOnRows = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.remedies.push(Remedy.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -3086,6 +3711,59 @@ export const TenantTaxServiceDefinition = {
               102,
               105,
               99,
+            ]) as Buffer,
+          ],
+        },
+      },
+    },
+    /** The statements that have needed another region or were refused, and their remedies. */
+    listCrossings: {
+      name: "ListCrossings",
+      requestType: ListCrossingsRequest as typeof ListCrossingsRequest,
+      requestStream: false,
+      responseType: ListCrossingsResponse as typeof ListCrossingsResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              36,
+              18,
+              34,
+              47,
+              118,
+              49,
+              47,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              115,
+              47,
+              123,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              125,
+              47,
+              99,
+              114,
+              111,
+              115,
+              115,
+              105,
+              110,
+              103,
+              115,
             ]) as Buffer,
           ],
         },
