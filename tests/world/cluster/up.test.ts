@@ -22,7 +22,13 @@ import { openSecure, secureGet } from '../../support/secure-get.ts'
 import { pathTo, startTraceCollector, traceText } from '../../support/trace-collector.ts'
 import type { TraceCollector } from '../../support/trace-collector.ts'
 import { AGENT_GAUGES } from '../../../packages/server/src/monitoring/agent-metrics.ts'
-import { PROXY_GAUGES } from '../../../packages/server/src/postgres-proxy/proxy-metrics.ts'
+import { ProcessMetrics } from '../../../packages/server/src/monitoring/process-metrics.ts'
+import {
+  countCrossings,
+  countProxyEvents,
+  PROXY_GAUGES,
+} from '../../../packages/server/src/postgres-proxy/proxy-metrics.ts'
+import { countUsage } from '../../../packages/server/src/postgres-proxy/usage-metrics.ts'
 
 // `meridian up` and related commands, as a person runs them: processes, ports, signals, exit codes.
 
@@ -272,6 +278,10 @@ describe('meridian up', () => {
 
   it('each server and node has a monitoring port, with every metric that the alerts and the dashboard name', async () => {
     const told = new Set<string>()
+    const tell = (metrics: string) => {
+      for (const [, name = '', type] of metrics.matchAll(/^# TYPE (\S+) (\S+)$/gm))
+        for (const part of type === 'histogram' ? ['_bucket', '_sum', '_count'] : ['']) told.add(name + part)
+    }
     for (const port of [BASE_PORT + 28, BASE_PORT + 3040]) {
       const ask = (path: string) => secureGet(`https://127.0.0.1:${port}${path}`, certificate)
       await expect(fetch(`http://127.0.0.1:${port}/healthz`)).rejects.toThrow('fetch failed')
@@ -279,12 +289,13 @@ describe('meridian up', () => {
       expect(await ask('/readyz')).toEqual({ status: 200, text: 'ready\n' })
       const metrics = (await ask('/metrics')).text
       expect(metrics).toMatch(/meridian_(region|node)_lease_remaining_seconds\{.*\} [1-9]/)
-      for (const [, name = '', type] of metrics.matchAll(/^# TYPE (\S+) (\S+)$/gm)) {
-        for (const part of type === 'histogram' ? ['_bucket', '_sum', '_count'] : ['']) told.add(name + part)
-      }
+      tell(metrics)
     }
     // This cluster has no database.
     for (const { name } of [...AGENT_GAUGES, ...PROXY_GAUGES]) told.add(name)
+    using proxy = new ProcessMetrics({ labels: {}, gauges: [], facts: () => ({}) })
+    for (const count of [countProxyEvents, countUsage, countCrossings]) count(proxy.registry, () => ({}))
+    tell(await proxy.registry.metrics())
     for (const file of ['alerts.yaml', 'dashboard.json']) {
       const text = readFileSync(join(HOME, 'regions/monitoring', file), 'utf8')
       const names = [...text.matchAll(/\b(?:meridian|process)_[a-z_]+/g)].map(([name]) => name)

@@ -114,6 +114,7 @@ it('a proxy takes a session along, reads new users, tells its figures, and stops
   const metrics = await source.get('proxy', '/metrics')
   expect(metrics).toMatch(/^meridian_postgres_proxy_moves_total\S* [1-9]/m)
   expect(metrics).toMatch(/^meridian_postgres_proxy_sessions\S* 2$/m)
+  expect(metrics).toMatch(/^meridian_postgres_proxy_crossings_total\{outcome="forwarded".* \d+$/m)
   expect(metrics).toMatch(/^meridian_postgres_proxy_errors_total\{sqlstate="28P01"/m)
   const ended = new Promise((resolve) => client.once('error', resolve))
   await cluster.start(source.processes.proxy)

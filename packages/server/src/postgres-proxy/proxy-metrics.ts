@@ -31,6 +31,32 @@ export const PROXY_GAUGES: readonly GaugeRow<ProxyFacts>[] = [
   FAILING_DUTIES,
 ]
 
+/** @param totals the calls of each outcome since the start, and their time. They are read at each scrape. */
+export function countCrossings(
+  registry: Registry,
+  totals: () => Readonly<Record<string, { readonly calls: number; readonly ms: number }>>,
+): void {
+  const register = (name: string, help: string, read: (total: { calls: number; ms: number }) => number): void =>
+    registry.registerMetric(
+      new Counter({
+        name,
+        help,
+        labelNames: ['outcome'],
+        registers: [],
+        collect() {
+          this.reset()
+          for (const [outcome, total] of Object.entries(totals())) this.inc({ outcome }, read(total))
+        },
+      }),
+    )
+  register(
+    'meridian_postgres_proxy_crossings_total',
+    'Statements that needed another region, by outcome: forwarded, probed or refused.',
+    ({ calls }) => calls,
+  )
+  register('meridian_postgres_proxy_crossing_seconds_total', 'The time that they took.', ({ ms }) => ms / 1000)
+}
+
 export function countProxyEvents(registry: Registry): ProxyObserver {
   const registers = [registry]
   const holds = new Histogram({

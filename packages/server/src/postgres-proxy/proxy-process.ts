@@ -30,7 +30,7 @@ import { PresentedCertificate } from './presented-certificate.ts'
 import { HomeLogins } from './home-logins.ts'
 import { ProxyAccess } from './proxy-access.ts'
 import { learnKeyspace, usersOf } from './proxy-inputs.ts'
-import { countProxyEvents, PROXY_GAUGES } from './proxy-metrics.ts'
+import { countCrossings, countProxyEvents, PROXY_GAUGES } from './proxy-metrics.ts'
 import type { ProxyFacts } from './proxy-metrics.ts'
 import { SharedPort } from './shared-port.ts'
 import { countUsage } from './usage-metrics.ts'
@@ -84,6 +84,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     }),
   )
   const observer = countProxyEvents(metrics.registry)
+  countCrossings(metrics.registry, () => statements.totals)
   const onRows = countUsage(metrics.registry)
   const onRefused = countFeedRefusals(metrics.registry)
   const bus = started.use(await openNatsBus({ servers: config.nats.servers, name: id, log, tls, onRefused }))
