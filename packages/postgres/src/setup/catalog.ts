@@ -99,6 +99,8 @@ export interface Via {
   readonly parents: readonly (ParentKey & { readonly parent: Sharded })[]
   /** The tenant column as it is now, if it exists. */
   readonly present: Column | undefined
+  /** `install` has added the tenant column, or will add it. So the application does not know it. */
+  readonly isAdded: boolean
   /** `meridian postgres install` has yet to fill the tenant column, and to set the replica identity. */
   readonly isPending: boolean
 }

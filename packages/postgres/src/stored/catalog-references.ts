@@ -5,7 +5,7 @@ import { recordedColumn } from './sql/kind-sql.ts'
 // but only while its relation exists. Otherwise it is dumped as a number, which any restored table may have.
 
 /**
- * Deletes the records of dropped relations, and brings both the names and the numbers of the columns of child tables and
+ * Deletes the records of dropped relations and of a child's further parents whose column is dropped, and brings both the names and the numbers of the columns of child tables and
  * directory tables up to date. Each of the two stands in when the other changes, so neither may stay outdated. It writes only if something has changed.
  */
 export const REFRESH_REFERENCES = `do $$ begin
@@ -16,6 +16,8 @@ export const REFRESH_REFERENCES = `do $$ begin
     from meridian.directory_table c, lateral ${recordedColumn('source')} s
     where (c.relation, c.position) = (stored.relation, stored.position) and (c.source_column, c.source_number) <> (s.attname, s.attnum);
   delete from meridian.child_table where not exists (select from pg_class where oid = relation);
+  delete from meridian.child_table c where not exists ${recordedColumn('via')} and exists (
+    select from meridian.child_table other, lateral ${recordedColumn('via', 'other')} v where other.relation = c.relation);
   update meridian.child_table stored set (tenant_column, tenant_number, via_column, via_number) = (t.attname, t.attnum, v.attname, v.attnum)
     from meridian.child_table c, lateral ${recordedColumn('tenant')} t, lateral ${recordedColumn('via')} v
     where (c.relation, c.position) = (stored.relation, stored.position)

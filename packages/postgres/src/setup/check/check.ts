@@ -24,6 +24,7 @@ import { addJoiningFindings } from './joining-findings.ts'
 import { addLoginFindings } from './login-findings.ts'
 import { mutableFindings } from './mutable-findings.ts'
 import { addDefinitionFindings, objectFindings } from './object-findings.ts'
+import { parentFindings } from './parent-findings.ts'
 import { failsWithoutPath, pathFindings } from './path-findings.ts'
 import { replicationFindings } from './replication-findings.ts'
 import { dumpFindings, ownerFinding } from './role-findings.ts'
@@ -210,6 +211,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     ...(await mutableFindings(db, copied)),
     ...(await dumpFindings(db, copied)),
     ...(await foreignKeyFindings(db, relations, file, sharded, onProgress)),
+    ...(await parentFindings(db, relations, file.keyspace, sharded)),
     // These find logins that can reach the agent's privileges or tables, and objects that replication does not cover.
     ...(await exposureFindings(
       db,

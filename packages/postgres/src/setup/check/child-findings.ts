@@ -23,12 +23,14 @@ export async function childFindings(
   listed: ShardedTable | undefined,
 ): Promise<Finding[]> {
   const [{ tenant, via }, subject] = [table, formatTable(table)]
-  if (via === undefined) {
-    if (listed?.via === undefined) return []
-    const message = `has no parent by ${viaColumns(listed).join(' or ')} any more. Name its foreign key with "via". Without one, inserts must name their tenant.`
-    return [warning('child', subject, message)]
+  const lost = viaColumns(listed ?? {}).filter((name) => !via?.parents.some(({ column }) => column === name))
+  if (lost.length > 0) {
+    const advice = via
+      ? 'Take it out of "via".'
+      : 'Name its foreign key with "via". Without one, inserts must name their tenant.'
+    return [warning('child', subject, `has no parent by ${lost.join(' or ')} any more. ${advice}`)]
   }
-  if (!via.isPending) return []
+  if (via?.isPending !== true) return []
   const parent = parentNames(via)
   const filling = (from: string): string =>
     via.present === undefined

@@ -89,8 +89,7 @@ export async function checkUniqueIndexes(
   const settings = stored && withChoices(stored, choices)
   // Claims need a home, which exists only if there are global rows: in a global table, or with NULL as their tenant.
   // `hasGlobalRows` decides this at the installation, but needs privileges that the checking role may still lack.
-  const hasHome =
-    (file.global ?? []).length > 0 || tables.some(({ tenant, via }) => via === undefined && !tenant.notNull)
+  const hasHome = (file.global ?? []).length > 0 || tables.some(({ tenant }) => !tenant.notNull)
   // If a listed table is unusable, its indexes are missing here, so a choice of one of them would be refused wrongly.
   const findings = tables.length === file.tables.length ? choiceFindings(choices, indexes, stored) : []
   const [skipped, unclaimed, claimed]: [SkippedIndex[], SkippedIndex[], ClaimedIndex[]] = [[], [], []]

@@ -52,7 +52,6 @@ export async function findTenantTables(
   const judge = async (listed: ShardedTable, path: readonly ShardedTable[]): Promise<Sharded | Finding> => {
     const table = findReplicatedTable(relations, listed)
     if (listed.via === undefined || 'severity' in table) return findSharded(relations, listed)
-    if (viaColumns(listed).length > 1) return refused('child', formatTable(table), 'has several parents. Name one.')
     const parents: Parent[] = []
     for (const via of viaColumns(listed)) {
       const parent = await parentBy(table, listed, via, path)
@@ -130,7 +129,7 @@ async function childOf(
   const planned = { ...table, columns: [...table.columns.filter((each) => each !== present), tenant] }
   const sharded = findSharded([planned, ...table.partitions], listed)
   if ('severity' in sharded) return sharded
-  return { ...sharded, via: { parents, present, isPending } }
+  return { ...sharded, via: { parents, present, isAdded: present === undefined || isMarked === true, isPending } }
 }
 
 /** The names of a child's parent tables, for a message: `carts or bills`. */

@@ -237,7 +237,7 @@ async function missingTriggerSql(
     ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
       .filter((name) => !currentTriggers.includes(name))
       .flatMap((name) => triggers[name] ?? []),
-    ...(await deleteTriggerSql(db, keyType, table, currentTriggers)),
+    ...(await deleteTriggerSql(db, keyType, table, currentTriggers, isNullable === true)),
     // `parts` is empty for a table that an earlier step has yet to create, such as Meridian's table of deleted global rows.
     ...(parts.length === 0 ? [table] : parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER))).map(
       truncateTriggerSql,

@@ -3,7 +3,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { raiseSql } from '../refusals.ts'
-import { recordedColumn } from '../sql/kind-sql.ts'
+import { hasSeveralParentsSql, recordedColumn } from '../sql/kind-sql.ts'
 import { tagSql } from './admit-sql.ts'
 import { FENCE_LOCKS } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
@@ -104,7 +104,7 @@ begin
   return true;
 end $$;
 
--- A foreign key by which any tenant can refer to a global row of the table. Children are left out: they follow their parent.
+-- A foreign key by which any tenant can refer to a global row of the table. Children with one parent are left out: they follow it.
 create or replace function meridian.key_of_any_tenant(part regclass) returns name language plpgsql stable ${AS_AGENT} as $$
 declare
   k record;
@@ -114,7 +114,8 @@ begin
       where tgrelid in (part, pg_partition_root(part)) and confrelid = tgrelid and conparentid = 0
         and not exists (select from pg_attribute where attrelid = conrelid and attnum = any(conkey) and attname = t.tenant_column) loop
     if not ${HAS_CHILD_TABLES} then return k.conname; end if;
-    perform from meridian.child_table c, lateral ${recordedColumn('via')} v where relation = k.conrelid and attnum = any(k.conkey);
+    perform from meridian.child_table c, lateral ${recordedColumn('via')} v where relation = k.conrelid and attnum = any(k.conkey)
+      and not ${hasSeveralParentsSql('k.conrelid')};
     if not found then return k.conname; end if;
   end loop;
   return null;
@@ -225,7 +226,8 @@ end $$;
 
 create or replace function meridian.lead_children() returns trigger language plpgsql ${AS_AGENT} as $$
 begin
-  perform meridian.follow(relation, new, 'parent') from meridian.child_table where parent = ${rootOf('tg_relid')};
+  perform meridian.follow(relation, new, 'parent')
+    from (select distinct relation from meridian.child_table where parent = ${rootOf('tg_relid')}) children;
   return null;
 end $$;
 `

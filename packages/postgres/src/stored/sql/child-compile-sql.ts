@@ -1,6 +1,7 @@
 import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { BASE_LOCKS } from '../fence/locks.ts'
+import { recordedColumn } from './kind-sql.ts'
 
 // Speeds up writes to child tables, whose tenant column is filled from the parent row that a foreign key column (`via`)
 // refers to. The generic trigger function, `meridian.follow_parent`, finds that key in the catalog and plans a query for
@@ -44,19 +45,20 @@ const WATCHES_CHILD = `'%1$s'::regclass is not null`
  * The static SQL of a copy. It returns the row if its tenant is right or can be filled in, and otherwise falls through to the generic
  * code. `root` is the written table, `own` is the tenant that the row has, and `wanted` is that of its parent. An UPDATE that
  * changes neither the tenant nor the `via` column needs no lookup, unless the foreign key has further columns that may have
- * changed.
+ * changed. A child with several parents gets this SQL once for each, and it serves the rows that refer to that parent alone.
  *
  * The arguments of `format` are: 1 the OID of the child, 2 that of the parent, 3 the guard, 4 the tenant column, 5 the `via` column,
- * 6 the lookup, and 7 whether the key has one column. `pg_relation_is_updatable` locks the parent for a moment, which makes the
+ * 6 the lookup, 7 whether the key has one column, and 8 the condition that the row's other `via` columns are NULL before and
+ * after an UPDATE. `pg_relation_is_updatable` locks the parent for a moment, which makes the
  * session notice a change of the parent table that was committed during its transaction.
  */
 const BRANCH = `if root = '%1$s' then
     if tg_op = 'UPDATE' and %7$L and %3$s then
-      if ${WATCHES_CHILD} and new.%4$s = old.%4$s and new.%5$s::text = old.%5$s::text collate "C" then return new; end if;
+      if ${WATCHES_CHILD} and new.%4$s = old.%4$s and new.%5$s::text = old.%5$s::text collate "C"%8$s then return new; end if;
     end if;
     if pg_relation_is_updatable('%2$s', false) > 0 then
       if %3$s then
-        %6$s into own, wanted;
+        %6$s
         if own is null and wanted is not null then
           new.%4$s := case when ${WATCHES_CHILD} then wanted end;
           return new;
@@ -82,7 +84,7 @@ const quoted = (name: string): string => `concat('"', replace(${name}, '"', '""'
  * In `child_branch`, `parent_link` describes the child's foreign key: its `name`, the `parent` table, the parent's `tenant`
  * column, and the condition `matches`, which finds the parent row `p`. `is_split` means that the parent is partitioned, and the
  * lookup then runs by EXECUTE. `objects` lists what the static SQL names: the foreign key, its operators, and the columns of both
- * tables.
+ * tables. `others` has the `via` columns of the child's other parents.
  *
  * @param children for `from`: each row `c` of `meridian.child_table`, with its tenant column `t` and its `via` column `v`
  */
@@ -96,9 +98,15 @@ $$;
 create or replace function meridian.child_branch(target regclass) returns text language plpgsql stable ${SAME_NAMES}
   set plan_cache_mode = force_generic_plan set jit = off as $$
 begin
-  return (select format(${quoteText(BRANCH)}, conrelid, confrelid, guard, ${quoted('t.attname')}, ${quoted('v.attname')},
-        case when is_split then format('execute %L using new', lookup) else lookup end, not c.is_composite)
+  return (select string_agg(format(${quoteText(BRANCH)}, conrelid, confrelid, guard, ${quoted('t.attname')}, ${quoted('v.attname')},
+        case when others.numbers is null then statement
+          else format('if %s and new.%s is not null and num_nonnulls(%s) = 0 then %s end if;', watches, ${quoted('v.attname')}, others.in_new, statement) end,
+        not c.is_composite, ' and num_nonnulls(' || others.in_new || ', ' || others.in_old || ') = 0'), ' ' order by c.position)
     from ${children},
+      lateral (select array_agg(w.attnum) as numbers, string_agg('new.' || ${quoted('w.attname')}, ', ' order by o.position) as in_new,
+          string_agg('old.' || ${quoted('w.attname')}, ', ' order by o.position) as in_old
+        from meridian.child_table o, lateral ${recordedColumn('via', 'o')} w where o.relation = c.relation and o.position <> c.position) others,
+      format(${quoteText(WATCHES_CHILD)}, c.relation::oid) watches,
       -- A plan that is kept would lock every partition of the parent.
       lateral (select relkind = 'p' as is_split, case relkind when 'p' then '($1)' else '(new)' end as child_row
         from meridian.parent_link(c, v.attnum, '') l, lateral (select relkind from pg_class where oid = l.parent limit 1) r) kind,
@@ -107,13 +115,14 @@ begin
       lateral (select array(
         select array['pg_constraint'::regclass::oid, k.oid, 0]
         union select array['pg_operator'::regclass::oid, unnest(conpfeqop), 0]
-        union select array['pg_class'::regclass::oid, conrelid, unnest(conkey || t.attnum)::oid]
+        union select array['pg_class'::regclass::oid, conrelid, unnest(conkey || t.attnum || others.numbers)::oid]
         union select array['pg_class'::regclass::oid, confrelid, attnum::oid] from pg_attribute
           where attrelid = confrelid and (attnum = any(confkey) or attname = link.tenant) order by 1) as objects) named,
       format('meridian.names_of(%L, %L, %L) = %L', conrelid, confrelid, objects, meridian.names_of(conrelid, confrelid, objects)) guard,
       -- The guard again, because the statement may wait for a change of the parent.
       format('select %s.%I::text, p.%I::text from %s p where %s and %s for key share', child_row, t.attname, link.tenant, link.parent,
-        link.matches, case when is_split then 'true' else guard end) lookup
+        link.matches, case when is_split then 'true' else guard end) lookup,
+      concat(case when is_split then format('execute %L using new', lookup) else lookup end, ' into own, wanted;') statement
     where c.relation = target);
 end $$;
 

@@ -52,6 +52,10 @@ export const viaSql = (relation: string): string =>
   `(select array_agg(via_.attname::text order by child_.position)
     from meridian.child_table child_, lateral ${recordedColumn('via', 'child_')} via_ where child_.relation = ${relation})`
 
+/** SQL for whether a child table has several possible parents. `relation` is SQL for its OID. */
+export const hasSeveralParentsSql = (relation: string): string =>
+  `((select count(*) from meridian.child_table child_ where child_.relation = ${relation}) > 1)`
+
 /** A dropped column keeps its recorded name. Commands then fail on it, instead of leaving the table's rows out in silence. */
 const sourcesSql = (relation: string, isVia: boolean): string =>
   `(select array_agg(coalesce(source_.attname, directory_.source_column)::text order by directory_.position)
