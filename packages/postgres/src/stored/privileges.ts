@@ -20,8 +20,8 @@ export const PUBLIC_FUNCTIONS = {
   /** The triggers of the application's tables. PostgreSQL demands this privilege from a role that adds a partition. */
   triggers: 'at_commit at_global_commit drop_row forbid keep_generated skip too_early',
   /** Such triggers that are SECURITY DEFINER. Anybody can put one on a table of their own, where it must do nothing. */
-  definerTriggers:
-    'begin_cascade claim_row end_cascade follow_parent guard_keys lead_children record_tentative write_whole',
+  definerTriggers: `await_references begin_cascade claim_row end_cascade find_parents follow_parent guard_keys lead_children
+    record_tentative write_whole`,
   /** SECURITY DEFINER functions that change nothing, and return no rows of the application. */
   definerReaders: `await_mixed check_relocated check_visit has_origin_as_agent key_of_any_tenant leads_global_rows local_names
     mixed_obstacle`,

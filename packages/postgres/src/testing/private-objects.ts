@@ -4,7 +4,7 @@ import { namesIn } from '../stored/privileges.ts'
 // others. A test fails for an object that is in neither list.
 
 export const PRIVATE_FUNCTIONS = namesIn(`
-  after_hole announce application_path apply_changes apply_news assert_filters assert_guarded at_burial at_change
+  after_hole announce application_path apply_changes apply_news ask_for_parent assert_filters assert_guarded at_burial at_change
   at_commit_turn at_freeze at_handover at_ids at_mixed at_signal await_deleter await_news await_tables await_vote
   awaited awaits_cascade
   bound
@@ -17,16 +17,16 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   give_up_tenant global_parents guard_ddl guard_period
   has_mark_after has_vote hmac hmac_pads
   id_sequences image_query image_sql index_keys index_shape insert_claim is_sound is_source is_upsert
-  keep_barrier key_condition
+  keep_barrier key_condition keys_to_tenants
   leave_update_of list_sources look_for_changes
   mark_cascade may_be_refused may_change_claim merge_claim missing_claim_triggers
-  name_mixed names_of net_changes next_mark next_of next_version note_copy_writer note_duplicate_handling note_restart note_unclaimed
+  name_mixed names_of net_changes next_mark next_of next_version note_copy_writer note_due_references note_duplicate_handling note_restart note_unclaimed
   only_agent open_request outdated_claim_copies outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
   raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents retry_duplicate
   seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
-  table_states take_packet take_pending_claims tell_ids timeline try_cascade
+  table_states take_packet take_pending_claims tell_ids tenant_of_parent timeline try_cascade
   unseen
   with_successors write_as_application write_claim write_claim_briefly write_claim_copies
   xor`)
@@ -37,7 +37,7 @@ export const PRIVATE_RELATIONS = namesIn(`
   check_tickets checked_delete
   claim claim_doubt claim_key_place claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at copy_writer
   course
-  drawn
+  drawn due_reference
   echo erased_tenant
   filled_table filter
   has_synchronous hidden

@@ -65,8 +65,8 @@ const KIND_RULES: Partial<Record<`${Kind} ${Kind}`, (table: string, target: stri
   'global local': (_, target) => [warning, `which is local. ${DANGLING} List ${target} under "global".`],
   'global tenant': (table) => [
     warning,
-    'whose rows belong to tenants. The home can refer only to rows that it has: keep it a standby of these tenants. ' +
-      `Away from the home, a delete whose action changes ${table} is refused: change those rows first. To avoid both, list ${table} under "tables".`,
+    'whose rows belong to tenants. If the home lacks the referenced row, a write of this key commits across the WAN, and needs a proxy and max_prepared_transactions. ' +
+      `Away from the home, so does a delete whose action changes ${table}. To avoid both, list ${table} under "tables".`,
   ],
   'local tenant': (table) => [
     warning,

@@ -40,6 +40,7 @@ export const INPUTS = {
       versionsOf(
         `pg_class where oid > 16383 and relkind = 'S' and relpersistence <> 't'`,
         'pg_index where indisreplident or indisprimary',
+        `pg_constraint where contype = 'f' and conrelid in (select relation::oid from meridian.listed_table where tenant_column = '')`,
         `pg_rewrite where ev_enabled in ('R', 'A')`,
         `pg_type where oid > 16383 and typtype = 'd'`,
         `pg_proc where oid > 16383 and prorettype in ('trigger'::regtype, 'event_trigger'::regtype)`,
