@@ -30,6 +30,7 @@ const SCHEMA = `
   create table mixed (id serial primary key, t int); alter table mixed replica identity full;
   create table of_mixed (${TENANT}, p int references mixed);
   create table child (id serial primary key, p int not null references c);
+  create table of_two (id serial primary key, p int references mixed, q int references a);
   create table tenants (t serial primary key, name text); create table jobs (id int);
   ${['a', 'b', 'c', 'watched', 'guarded', 'queued', 'twice', 'of_mixed', 'secured', 'counting'].map((name) => `alter table ${name} replica identity using index ${name}_t_id_key`).join(';')};
   insert into g select i, 1 + i % 3, 1 + i * i % 3, 7 - i from generate_series(1, 6) i;
@@ -150,6 +151,7 @@ const TABLES = tablesFile.parse({
   tables: [
     ...'a b c watched guarded queued twice mixed of_mixed tenants secured counting'.split(' '),
     { name: 'child', via: 'p' },
+    { name: 'of_two', via: 'p' },
   ],
   global: ['g'],
   local: ['jobs'],
@@ -313,6 +315,10 @@ const CASES = String.raw`
   insert into tenants select * from unnest('{1}'::int[]) => insert 1
   insert into tenants select * from generate_series(1, 2) => open
   insert into child default values => open
+  insert into of_two (p, q) values (4, null) => insert mixed.id=4
+  insert into of_two (p) values (null) => insert
+  select * from of_two where p = 4 => keyed mixed.id=4
+  select * from of_two where q = 4 => open
   insert into a (x, p, t) select g.*, 1, 2 from (select 1, 2) g => open
   insert into b (p) values (4) => insert a.id=4
   insert into a (t, x) select 1, x from c => open
@@ -705,6 +711,13 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
         expect(outcome('insert into a (t) select * from unnest(array[1])')).toBe('open')
       },
     ))
+
+  it('reads a database of release 0.7.0, whose roles cannot read the parents of child tables', () =>
+    withSchema('revoke all on meridian.child_table from public; set local role weak', () => {
+      expect(catalog.tables.get('of_two')?.[0]?.via).toEqual(['p'])
+      expect(outcome('select * from child where p = 4')).toBe('keyed c.id=4')
+      expect(outcome('select * from of_two where p = 4')).toBe('open')
+    }))
 
   it('finds the writes that a stale copy would skip', () => {
     expect(analyzer.analyze('insert into g values (1) on conflict do nothing').analysis.searchesGlobal).toBe(true)

@@ -1,5 +1,9 @@
 import type { KeyType } from '../db/keys.ts'
+import { quoteText } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
+import type { ShardedTable } from '../db/tables-file.ts'
+import { OUR_COLUMN } from '../stored/sql/child-sql.ts'
+import { viaSql } from '../stored/sql/kind-sql.ts'
 
 // The query that reads what the statement analyzer must know of a database's schema, and the types of its JSON result. The
 // analyzer decides which tenants' rows a statement can reach, so beside columns and keys it needs all code that a statement can
@@ -52,6 +56,7 @@ export interface StoredColumn {
   /** The application has an = operator between this type and another, such as `uuid = text`. */
   readonly hasMixedEquality?: boolean
   readonly isTimestamptz?: boolean
+  readonly isBoolean?: boolean
   readonly notNull: boolean
   /** The column's default comes from a sequence, or is a new UUID. */
   readonly hasGeneratedId: boolean
@@ -73,6 +78,8 @@ export interface StoredRelation extends QualifiedName {
   readonly policies?: readonly StoredPolicy[]
   /** A trigger of Meridian gives each row the tenant of the parent row that it refers to. */
   readonly followsParent: boolean
+  /** Meridian has added the tenant column of this child table, so the application never gives it a value. */
+  readonly hasAddedColumn?: boolean
   readonly columns: readonly StoredColumn[]
   /**
    * Unique indexes and exclusion constraints. `isTotal`: it is a valid unique index without a WHERE clause or expressions, so
@@ -84,6 +91,8 @@ export interface StoredRelation extends QualifiedName {
     readonly isTotal: boolean
     /** The expression, such as `lower(email)`, if it is the only key of a unique index without a WHERE clause. */
     readonly expression?: string | null
+    /** The WHERE clause, if it is a valid unique index with one, and without expressions. */
+    readonly predicate?: string | null
   }[]
   readonly foreignKeys: readonly {
     readonly columns: readonly string[]
@@ -102,9 +111,9 @@ export interface StoredRelation extends QualifiedName {
 export interface StoredCatalog {
   /**
    * The tables that Meridian manages, from `meridian.listed_table`. `column` is the tenant column, empty for a global table, and
-   * null for a shared one. `via` is the foreign key column through which a child table takes its tenant from a parent row.
+   * null for a shared one. `via` has the foreign key columns through which a child table takes its tenant from a parent row.
    */
-  readonly listed: readonly (QualifiedName & { readonly column: string | null; readonly via?: string })[]
+  readonly listed: readonly (QualifiedName & { readonly column: string | null } & Pick<ShardedTable, 'via'>)[]
   readonly relations: readonly StoredRelation[]
   readonly routines: readonly StoredRoutine[]
   /** The built-in functions that are not immutable, and implement neither an operator nor the input or output of a type. */
@@ -172,6 +181,7 @@ const KEY_FAMILY = `(atttypid || case when base in ('text'::regtype, 'varchar'::
 // The fragments from here to `INHERITORS` are subqueries of `RELATIONS`, in which `c` is the relation's row of `pg_class`.
 const COLUMNS = `
   select attname as name, attnotnull as "notNull", atttypid = 'timestamptz'::regtype as "isTimestamptz",
+    atttypid = 'bool'::regtype as "isBoolean",
     exists (select from own_equality where operands && ${KEY_FAMILY}) as "hasMixedEquality",
     -- An = of the application may replace the built-in one. Domains and varchar have none, so one fitting operand is enough.
     case when exists (select from own_equality where operands <@ ${KEY_FAMILY}
@@ -186,6 +196,7 @@ const COLUMNS = `
 const UNIQUES = `
   select relname as name, indisvalid and indpred is null and indexprs is null and indisunique and not indisexclusion as "isTotal",
     case when indisvalid and indpred is null and indisunique and indnkeyatts = 1 then pg_get_expr(indexprs, indrelid) end as expression,
+    case when indisvalid and indexprs is null and indisunique and not indisexclusion then pg_get_expr(indpred, indrelid) end as predicate,
     case when indisexclusion then '{}' else ${columnsAt('c.oid', '(indkey::int2[])[0:indnkeyatts - 1]')} end as columns
   from pg_index join pg_class x on x.oid = indexrelid where indrelid = c.oid and (indisunique or indisexclusion)`
 /** The action codes are `c` for CASCADE, `n` for SET NULL and `d` for SET DEFAULT. */
@@ -243,6 +254,8 @@ const RELATIONS = `
     coalesce(reloptions && '{security_invoker=true,security_invoker=on,security_invoker=1}', false) as "isSecurityInvoker",
     case when relkind = 'v' then pg_get_viewdef(c.oid) end as view,
     exists (select from pg_trigger where tgrelid = c.oid and tgname = 'zz_meridian_via') as "followsParent",
+    exists (select from pg_description where (objoid, classoid) = (c.oid, 'pg_class'::regclass)
+      and description = ${quoteText(OUR_COLUMN)}) as "hasAddedColumn",
     ${list(COLUMNS)} as columns, ${list(UNIQUES)} as uniques, ${list(FOREIGN_KEYS)} as "foreignKeys", ${list(HOOKS)} as hooks
   from pg_class c join pg_namespace n on n.oid = relnamespace
   where c.oid >= ${FIRST_OID} and relkind in ('r', 'p', 'v', 'm', 'f', 'S') and ${OF_APPLICATION}`
@@ -291,11 +304,19 @@ const catalogSql = (listed: string): string =>
      'builtIn', ${list(BUILT_IN)}, 'mutableFunctions', array(${MUTABLE_FUNCTIONS}),
      'voidFunctions', array(${VOID_FUNCTIONS}), 'everywhere', ${list(EVERYWHERE)})::text`
 
+const listedSql = (via: string): string =>
+  list(`select nspname as schema, relname as name, tenant_column as column, coalesce(${via}, '{}') as via
+        from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace`)
+
+/**
+ * SQL for `listed`. In a database of release 0.7.0, the application's roles cannot read the parents of child tables. So that
+ * query runs in `find_tenant`, which returns NULL instead of failing.
+ */
+const LISTED = `coalesce(convert_from(decode(meridian.find_tenant(encode(convert_to(
+    ${quoteText(`select ${listedSql(viaSql('c.oid'))}`)}, 'UTF8'), 'hex')), 'hex'), 'UTF8')::json, ${listedSql('null::text[]')})`
+
 /** Returns one JSON text, for `parseCatalog`. Any role may run it in a database where Meridian is installed. */
-export const CATALOG_SQL = catalogSql(
-  list(`select nspname as schema, relname as name, tenant_column as column
-        from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace`),
-)
+export const CATALOG_SQL = catalogSql(LISTED)
 
 /** {@link CATALOG_SQL} for a database where Meridian is not installed. Its `listed` is empty. */
 export const UNLISTED_CATALOG_SQL = catalogSql(`'[]'::json`)

@@ -1,9 +1,11 @@
 import { NO_TENANT } from '../db/keys.ts'
 import { formatTable, quoteTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
-import { copiedTables } from '../db/tables-file.ts'
+import { copiedTables, viaColumns } from '../db/tables-file.ts'
 import type { Tables } from '../db/tables-file.ts'
 import type { Access, Hook, StoredCatalog, StoredColumn, StoredRelation } from './catalog-sql.ts'
+import { partialKeyOf } from './partial-keys.ts'
+import type { PartialKey } from './partial-keys.ts'
 
 // Turns the JSON of `CATALOG_SQL` into the statement analyzer's model of a schema. The proxy calls `parseCatalog` whenever it has
 // read the schema anew. The analyzer decides which tenants a statement can reach, so this file also derives which unique keys
@@ -34,8 +36,14 @@ export interface Table {
   readonly columns: ReadonlyMap<string, StoredColumn>
   /** The columns that are unique by themselves, so that a value identifies a row and its tenant. */
   readonly keys: ReadonlySet<string>
+  /** The groups of several columns that are unique together. */
+  readonly compositeKeys: readonly (readonly string[])[]
+  /** The columns that are unique among the rows that meet simple conditions. */
+  readonly partialKeys: readonly PartialKey[]
   /** The text columns that are unique under `upper` or `lower`, each in the form `upper slug`. */
   readonly caseKeys: ReadonlySet<string>
+  /** The foreign key columns of a child table. Triggers give each row the tenant of every parent that has one. */
+  readonly via: readonly string[]
   /** Foreign keys that stay within a tenant, by their column. */
   readonly parents: Map<string, { readonly table: Table; readonly column: string }>
   /** Foreign keys that stay within a tenant, unless they refer to a row whose tenant column is NULL. */
@@ -95,25 +103,28 @@ function identifyingPair(
   return more === undefined && isChecked && target.keys.has(only[1] ?? '') ? only : []
 }
 
-function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
+function tableOf(stored: StoredRelation, listed: Listed | undefined, via: readonly string[]): Table {
   const column = listed?.column
   // A local table has no entry. In place of a tenant column, a shared table has null, and a global table has `NO_TENANT`.
   const kind = column === undefined ? 'local' : column === null ? 'shared' : column === NO_TENANT ? 'global' : 'tenant'
   // Keys must be unique in the whole table. An index of one partition does not cover the other partitions, and no index covers
   // the tables that inherit. `root` is the OID of the top of the partition tree, or the table's own.
   const uniques = stored.root === stored.id && !stored.inheritors?.length ? stored.uniques : []
-  // `isTotal`: the index is valid, and has neither a WHERE clause nor expressions.
-  const isUnique = (name: string): boolean =>
-    uniques.some(({ columns, isTotal }) => isTotal && columns.length === 1 && columns[0] === name)
   // A column has a `type` only if it is an integer, uuid or text with the built-in `=`, so that the proxy can read its values.
-  const keys = stored.columns.filter(({ name, type }) => type !== null && isUnique(name))
+  const isReadable = (name: string): boolean => stored.columns.some((each) => each.name === name && each.type !== null)
+  // `isTotal`: the index is valid, and has neither a WHERE clause nor expressions.
+  const keys = uniques.flatMap(({ columns, isTotal }) => (isTotal && columns.every(isReadable) ? [columns] : []))
   return {
     stored,
     label: formatTable(stored),
     kind,
     tenant: column || undefined,
     columns: new Map(stored.columns.map((each) => [each.name, each])),
-    keys: new Set(keys.map(({ name }) => name)),
+    keys: new Set(keys.filter(({ length }) => length === 1).flat()),
+    compositeKeys: keys.filter(({ length }) => length > 1),
+    partialKeys: uniques.flatMap(({ columns, predicate }) =>
+      predicate && columns.every(isReadable) ? (partialKeyOf(columns, predicate) ?? []) : [],
+    ),
     caseKeys: new Set(
       uniques.flatMap(
         ({ expression }) =>
@@ -122,6 +133,7 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
             .join(' ') ?? [],
       ),
     ),
+    via,
     parents: new Map(),
     optionalParents: new Map(),
     hooks: [...stored.hooks],
@@ -130,35 +142,39 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
 }
 
 /** @param tables the planned kinds of the tables, for a database where Meridian is not installed yet */
-export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'global' | 'shared'>): Catalog {
-  const stored = JSON.parse(json) as StoredCatalog
+export function parseCatalog(
+  json: string | StoredCatalog,
+  tables?: Pick<Tables, 'tables' | 'global' | 'shared'>,
+): Catalog {
+  const stored = typeof json === 'string' ? (JSON.parse(json) as StoredCatalog) : json
   const entries: readonly Listed[] = tables
     ? [...copiedTables(tables), ...tables.shared.map((table) => ({ ...table, column: null }))]
     : stored.listed
   const byName = new Map(entries.map((each) => [quoteTable(each), each]))
   const listed = new Map(stored.relations.map((each) => [each.id, byName.get(quoteTable(each))]))
-  const byId = new Map(stored.relations.map((each) => [each.id, tableOf(each, listed.get(each.root))]))
-
-  const keysToTenants = (table: Table): StoredRelation['foreignKeys'] =>
-    table.stored.foreignKeys.filter(({ target }) => listed.get(target)?.column)
-  /**
-   * Returns the foreign key column through which a child table's rows get their tenant. Only planned tables state it (`via`). In
-   * an installed database it is inferred: the table has Meridian's trigger for that, and only one key to a tenant table.
-   */
-  const viaOf = (table: Table): string | undefined => {
-    const [only, other] = keysToTenants(table)
-    return listed.get(table.stored.root)?.via ?? (table.stored.followsParent && !other ? only?.columns[0] : undefined)
+  const keysToTenants = ({ foreignKeys }: StoredRelation): StoredRelation['foreignKeys'] =>
+    foreignKeys.filter(({ target }) => listed.get(target)?.column)
+  /** A database of release 0.7.0 does not tell `via`. It is known there if a child table has only one key to a tenant table. */
+  const viaOf = (relation: StoredRelation): readonly string[] => {
+    const [given, [only, other]] = [viaColumns(listed.get(relation.root) ?? {}), keysToTenants(relation)]
+    return given.length === 0 && relation.followsParent && only && !other ? only.columns.slice(0, 1) : given
   }
+  const byId = new Map(stored.relations.map((each) => [each.id, tableOf(each, listed.get(each.root), viaOf(each))]))
+
   /**
    * Whether every row has a tenant, that is, the tenant column is NOT NULL. If `install` has yet to add that column, it will be
-   * NOT NULL if each foreign key on the way to a table that has the column is.
+   * NOT NULL if each foreign key on some way to a table that has the column is.
    */
-  const hasOnlyTenantRows = (table: Table | undefined, depth = 0): boolean => {
-    if (table === undefined || depth > byId.size) return false
-    const [present, via] = [table.columns.get(table.tenant ?? ''), viaOf(table) ?? '']
+  const hasOnlyTenantRows = (table: Table | undefined, below: readonly Table[] = []): boolean => {
+    if (table === undefined || below.includes(table)) return false
+    const present = table.columns.get(table.tenant ?? '')
     if (present !== undefined) return present.notNull
-    const key = keysToTenants(table).find(({ columns }) => columns.includes(via))
-    return table.columns.get(via)?.notNull === true && hasOnlyTenantRows(byId.get(key?.target ?? ''), depth + 1)
+    return table.via.some((via) => {
+      const key = keysToTenants(table.stored).find(({ columns }) => columns.includes(via))
+      return (
+        table.columns.get(via)?.notNull === true && hasOnlyTenantRows(byId.get(key?.target ?? ''), [...below, table])
+      )
+    })
   }
 
   // Link the tables: give each partition's hooks to its root, and record each foreign key as a cascade, as a parent, or both.
@@ -176,8 +192,13 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
       // tenant. And a reference to a tenant column, such as `partner_id references tenants (id)`, exists to name another
       // tenant.
       const staysWithin = column !== target.tenant && hasOnlyTenantRows(table) && hasOnlyTenantRows(target)
-      if (staysWithin || own === viaOf(table)) table.parents.set(own, { table: target, column })
-      else if (column !== target.tenant && hasOnlyTenantRows(table))
+      const isVia = table.via.includes(own)
+      // The child of a global row is global too, unless it can get a tenant from another parent, or from the application.
+      const hasOnlySource =
+        table.via.length === 1 && (table.stored.hasAddedColumn === true || !table.columns.has(table.tenant ?? ''))
+      const isEnforced = isVia && (hasOnlySource || column === target.tenant || hasOnlyTenantRows(target))
+      if (staysWithin || isEnforced) table.parents.set(own, { table: target, column })
+      else if (isVia || (column !== target.tenant && hasOnlyTenantRows(table)))
         table.optionalParents.set(own, { table: target, column })
     }
   }

@@ -35,6 +35,13 @@ export interface Bindings {
 const isEquals = (operator: readonly Node[] | undefined): boolean =>
   ['=', 'pg_catalog.='].includes(namesOf(operator).join('.'))
 
+/** The rows of an `(a, b) IN (...)` with more values are not told apart, so that they still fit into a probe plan. */
+const KEY_VALUES_MAX = 400
+
+/** Returns the branches of nested ORs, or else the condition itself. */
+const branchesOf = (node: Node): Node[] =>
+  'BoolExpr' in node && node.BoolExpr.boolop === 'OR_EXPR' ? (node.BoolExpr.args ?? []).flatMap(branchesOf) : [node]
+
 /** Records the conditions of one parse tree in `Findings`. */
 export class Conditions {
   /** The scope of each SELECT, UPDATE and DELETE that has been walked. */
@@ -44,6 +51,7 @@ export class Conditions {
   readonly #bindings: Bindings
   /** Collects the conditions of the current branch of an OR, which do not hold by themselves. */
   #branch: Condition[] | undefined
+  #isInOuterJoin = false
 
   constructor(catalog: Catalog, found: Findings, bindings: Bindings) {
     this.#catalog = catalog
@@ -53,13 +61,18 @@ export class Conditions {
 
   /** Records a WHERE whose subqueries have been walked, and the ON of each outer join that it turns into an inner join. */
   where(node: Node | undefined, scope: Scope): void {
-    const { conditions } = this.#found
+    const uses = scope.items.flatMap((item) => item.uses)
+    this.#withOuterJoins(scope, () => this.require(node, scope, uses))
+  }
+
+  /** Records conditions on the rows of a scope, and then the ON of each outer join that they turn into an inner join. */
+  #withOuterJoins(scope: Scope, record: () => void): void {
+    const conditions = this.#branch ?? this.#found.conditions
     let seen = conditions.length
-    this.require(
-      node,
-      scope,
-      scope.items.flatMap(({ uses }) => uses),
-    )
+    record()
+    // An ON may have an OR itself. Following its joins again would take exponential time.
+    if (this.#isInOuterJoin) return
+    this.#isInOuterJoin = true
     // Every row of the answer has a row of each of these uses, because their conditions reject NULL.
     const present = new Set<Use>()
     for (const join of scope.items.flatMap(({ outerJoins = [] }) => outerJoins)) {
@@ -68,6 +81,7 @@ export class Conditions {
       spend(join.optional.length * SMALL_STEP)
       if (join.optional.some((use) => present.has(use))) this.require(join.on, join.scope, join.kept)
     }
+    this.#isInOuterJoin = false
   }
 
   /**
@@ -84,10 +98,18 @@ export class Conditions {
     } else if ('BoolExpr' in node) {
       const { boolop, args = [] } = node.BoolExpr
       if (boolop === 'AND_EXPR') for (const each of args) this.require(each, scope, filtered)
-      if (boolop === 'OR_EXPR') this.#anyOf(args, (each) => this.require(each, scope, filtered))
+      if (boolop === 'OR_EXPR') this.#or(args, scope, filtered)
     } else if ('SubLink' in node) this.#subquery(node.SubLink, scope, filtered)
     else if ('A_Expr' in node && isEquals(node.A_Expr.name)) this.#comparison(node.A_Expr, scope, filtered)
     this.#predicate(node, scope, filtered)
+  }
+
+  #or(args: readonly Node[], scope: Scope, filtered: readonly Use[]): void {
+    const branches = this.#anyOf(args.flatMap(branchesOf), (each) =>
+      this.#withOuterJoins(scope, () => this.require(each, scope, filtered)),
+    )
+    const isOfClient = this.#bindings.constants !== undefined && this.#bindings.variables === undefined
+    if (isOfClient && this.#branch === undefined) this.#found.disjunctions.push({ uses: filtered, branches })
   }
 
   #predicate(node: Node, scope: Scope, filtered: readonly Use[]): void {
@@ -117,12 +139,14 @@ export class Conditions {
   equalOrigins(target: Origin | undefined, source: Origin | undefined, filtered: readonly Use[]): void {
     if (!isColumnOf(target, filtered) || source === undefined) return
     if ('use' in source) return this.#addEquality(target, source)
-    const { table, insert } = target.use
+    const { table, insert, tenantSources } = target.use
     const { type, hasMixedEquality, notNull } = table.columns.get(target.name) ?? {}
     // The list may have the type `text`, and so be compared by an operator of the application.
     if (!type || (hasMixedEquality === true && insert === undefined)) return
     // `unnest` pads a short array with NULLs, and a row without this parent may still have a tenant.
-    if (insert !== undefined && !notNull && target.name !== table.tenant && !table.stored.followsParent) return
+    const isOnlySource = table.via.length === 1 && table.via[0] === target.name
+    const mayBeNull = target.name === table.tenant || isOnlySource || tenantSources?.includes(target.name) === true
+    if (insert !== undefined && !notNull && !mayBeNull) return
     const slots = source.slotsAs(type)
     if (slots !== undefined) this.#addEquality(target, slots)
   }
@@ -192,20 +216,28 @@ export class Conditions {
     if (kind === 'AEXPR_OP' || kind === 'AEXPR_IN') confine(lexpr, rexpr)
     if (kind === 'AEXPR_OP') confine(rexpr, lexpr)
     if (kind === 'AEXPR_OP_ANY') confine(lexpr, rexpr, true)
+    // The look-up of a composite key needs to know which values belong together.
+    const [rows, column] = [kind === 'AEXPR_IN' ? itemsOf(rexpr) : [], originOf(fieldsOf(lexpr)[0], scope)]
+    const mayBeKey =
+      isColumnOf(column, filtered) && column.use.table.compositeKeys.some((key) => key.includes(column.name))
+    if (mayBeKey && rows.length > 1 && rows.length * fieldsOf(lexpr).length <= KEY_VALUES_MAX)
+      this.#anyOf(rows, (row) => confine(lexpr, row))
   }
 
-  /** Records an OR for each use of which all branches say something. */
-  #anyOf<T>(nodes: readonly T[], record: (node: T) => void): void {
-    const byUse = nodes.map((node) => {
+  /** Records an OR for each use of which all branches say something. Returns the conditions of each branch. */
+  #anyOf<T>(nodes: readonly T[], record: (node: T) => void): Condition[][] {
+    const all = nodes.map((node) => {
       const branch: Condition[] = []
       this.#within(branch, () => record(node))
-      return Map.groupBy(branch, useOf)
+      return branch
     })
+    const byUse = all.map((branch) => Map.groupBy(branch, useOf))
     for (const use of byUse[0]?.keys() ?? []) {
       spend(byUse.length * SMALL_STEP)
       const branches = byUse.map((each) => each.get(use))
       if (branches.every((each) => each !== undefined)) this.#add({ use, branches })
     }
+    return all
   }
 
   /** Records EXISTS or IN. Neither is negated, so it makes no difference whether it is false or NULL. */
@@ -219,7 +251,8 @@ export class Conditions {
         const output = outputs.at(at)
         this.#inOutput(originOf(field, scope), select, at, filtered)
         // A row of the subquery matters only if it matches, whatever the other branches of an OR say.
-        if (isColumnOf(output, innerUses)) this.#within(undefined, () => this.equal(output, field, scope))
+        if (isColumnOf(output, innerUses))
+          this.#within(undefined, () => this.#withOuterJoins(inner, () => this.equal(output, field, scope)))
       }
     }
     if (isEmptyWithoutMatch(select, inner)) this.require(select.whereClause, inner, filtered)

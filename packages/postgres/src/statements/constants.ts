@@ -10,7 +10,8 @@ import { SMALL_STEP, spend } from './work-limit.ts'
 
 /** Where an execution has a value: in a literal (counted from 0), or in a Bind parameter (counted from 1). */
 export type Slot =
-  | { readonly literal: number; readonly isArray: boolean }
+  /** `isNegated`: a minus sign precedes the number. */
+  | { readonly literal: number; readonly isArray: boolean; readonly isNegated?: boolean }
   /** `isRepeated`: the parameter also occurs elsewhere, and PostgreSQL may have inferred its type from there. */
   | {
       readonly parameter: number
@@ -97,6 +98,10 @@ export class Constants {
       return [{ parameter: number, isArray, isRepeated: !isCast && casts.length > 1 }]
     }
     if ('A_Const' in node) {
+      // The parser takes a minus sign into its number, and gives that the location of the sign.
+      const { location = -1, ival } = node.A_Const
+      const negated = ival?.ival === -1 && type === 'bigint' ? this.#literals.get(location + 1) : undefined
+      if (negated !== undefined) return [{ literal: negated, isArray, isNegated: true }]
       const literal = this.#literals.get(node.A_Const.location)
       // A string literal can have any type, but a number can only be an integer id.
       const hasMatchingType = node.A_Const.sval !== undefined || type === 'bigint'

@@ -1,3 +1,5 @@
+import { conditionsByBranch } from './branches.ts'
+import type { Disjunction } from './branches.ts'
 import { pinsOf } from './pins.ts'
 import type { Condition, Pin } from './pins.ts'
 import type { Use } from './scope.ts'
@@ -42,6 +44,7 @@ export class Findings {
   /** The uses that need the owner of their rows, such as the target of an UPDATE. */
   readonly targets = new Set<Use>()
   readonly conditions: Condition[] = []
+  readonly disjunctions: Disjunction[] = []
   /** The uses for whose rows an outer join that has been walked can put NULLs. */
   readonly optionalUses = new Set<Use>()
   /** The uses in functions and triggers, which may see later rows than their statement does. */
@@ -63,6 +66,12 @@ export class Findings {
   inlined = 0
   setsTenant = false
   hasExpressions = false
+  #byBranch: Condition[] | undefined
+
+  /** The conditions that follow from taking the branches of ORs one by one. Read it only after the walk. */
+  get byBranch(): readonly Condition[] {
+    return (this.#byBranch ??= conditionsByBranch(this.disjunctions, this.conditions))
+  }
 
   /**
    * Removes the uses that the fence checks by itself. Call it once, after the walk.
@@ -86,7 +95,10 @@ export class Findings {
    * @param given pins that hold without an equality
    */
   confinement(doubt: string | undefined, given: ReadonlyMap<Use, Pin> = new Map()): Confinement {
-    const byUse = pinsOf(this.conditions, given)
+    let byUse = pinsOf(this.conditions, given)
+    // The pins that have been found go first, because a tenant or key of its own says more about a use than an OR does.
+    if (doubt === undefined && this.uses.keys().some((use) => !byUse.has(use)) && this.byBranch.length > 0)
+      byUse = new Map([...pinsOf([...this.conditions, ...this.byBranch], given), ...byUse])
     const pinsFor = (some: readonly Use[]): Pin[] | undefined => {
       const pins = some.map((use) => byUse.get(use))
       return pins.length > 0 && pins.every((pin) => pin !== undefined) ? [...new Set(pins.flat())] : undefined

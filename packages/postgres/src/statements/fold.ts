@@ -8,6 +8,7 @@
 // (slots) that name tenants.
 
 import type { Slot } from './constants.ts'
+import type { Pin } from './pins.ts'
 import { scanLiterals, SHAPE_TOKEN } from './shape.ts'
 import type { Shaped } from './shape.ts'
 import { mapPins } from './analysis.ts'
@@ -152,7 +153,8 @@ export function unfold(
   // `bySettings` is an alternative analysis with pins of its own. `targetPins` is set if only the written or locked rows are
   // pinned.
   const pins = [analysis, analysis.bySettings].flatMap((each) => each?.targetPins ?? each?.pins ?? [])
-  for (const { slots } of pins) for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
+  const lists = new Set(pins.flatMap(({ slots, key }) => [slots, ...(key?.rest ?? []).map((column) => column.slots)]))
+  for (const slots of lists) for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
   if (values.size === 0) return { analysis, literals: [] }
   // Scan the text again, and collect the different values for which each pinned literal of the folded shape stands.
   let index = 0
@@ -168,7 +170,9 @@ export function unfold(
     const [scalars, arrays] = [new Set<string | undefined>(), new Set<string | undefined>()]
     for (const slot of folded) {
       if (!('literal' in slot)) slots.push(slot)
-      else for (const value of values.get(slot.literal) ?? []) (slot.isArray ? arrays : scalars).add(value)
+      else
+        for (const value of values.get(slot.literal) ?? [])
+          (slot.isArray ? arrays : scalars).add(slot.isNegated === true ? value && `-${value}` : value)
       if (literals.length - 1 + scalars.size + arrays.size > VALUES_MAX) return [{ literal: 0, isArray: false }]
     }
     for (const set of [scalars, arrays])
@@ -176,9 +180,12 @@ export function unfold(
     return slots
   }
   // Several pins may share one list of slots, which is then unfolded only once.
-  const unfolded = new Map([...new Set(pins.map(({ slots }) => slots))].map((slots) => [slots, slotsOf(slots)]))
-  return {
-    analysis: mapPins(analysis, (pin) => ({ ...pin, slots: unfolded.get(pin.slots) ?? slotsOf(pin.slots) })),
-    literals,
-  }
+  const unfolded = new Map([...lists].map((slots) => [slots, slotsOf(slots)]))
+  const withValues = <T extends Pick<Pin, 'slots'>>(each: T): T => ({
+    ...each,
+    slots: unfolded.get(each.slots) ?? slotsOf(each.slots),
+  })
+  const unfoldPin = (pin: Pin): Pin =>
+    withValues(pin.key?.rest ? { ...pin, key: { ...pin.key, rest: pin.key.rest.map(withValues) } } : pin)
+  return { analysis: mapPins(analysis, unfoldPin), literals }
 }

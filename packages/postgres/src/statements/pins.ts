@@ -3,7 +3,7 @@ import type { KeyType } from '../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
 import type { Slot } from './constants.ts'
-import type { CaseFunction, Predicate } from './predicates.ts'
+import type { CaseFunction, ColumnTest, Predicate } from './predicates.ts'
 import type { Column, Use } from './scope.ts'
 import { SMALL_STEP, spend } from './work-limit.ts'
 
@@ -44,6 +44,8 @@ export interface Pin {
   readonly type: KeyType
   /** The values go into new rows, so a NULL does not mean "matches no row". */
   readonly isInserted: boolean
+  /** An inserted NULL adds no tenant: the row gets one from another pin, or is global. */
+  readonly isOptional?: boolean
   /**
    * Set if the values are unique keys of this table instead of tenants. `sql` with a value appended selects the tenant.
    * `isReusable`: unlike a UUID or a generated id, the value can pass to another tenant's row, as a slug can.
@@ -54,6 +56,8 @@ export interface Pin {
     readonly sql: string
     /** The function that is applied to the value, as in `upper(slug) = upper($1)`. */
     readonly ofValue?: CaseFunction | undefined
+    /** The further columns of a composite key. The look-up goes on with each `sql`, followed by one of its values. */
+    readonly rest?: readonly { readonly sql: string; readonly slots: readonly Slot[]; readonly type: KeyType }[]
     readonly isReusable: boolean
     /** A query that fails if the session may not run `sql`, and otherwise returns whether a policy may hide rows from it. */
     readonly mayHideSql: string
@@ -66,29 +70,42 @@ export interface Pin {
 const NO_TENANTS: Pin = { slots: [], type: 'text', isInserted: false }
 
 /** The cost of a pin. A tenant needs no look-up, and the look-up of a key can be cached unless the key is reusable. */
-const COST = { tenant: 0, key: 1, reusableKey: 2 }
+const COST = { tenant: 0, key: 1, reusableKey: 2, compositeKey: 3 }
 
 function isReusable({ columns }: Table, column: string): boolean {
   const { type, hasGeneratedId } = columns.get(column) ?? {}
   return type !== 'uuid' && hasGeneratedId !== true
 }
 
-function keyOf(table: Table, column: string, ofColumn?: CaseFunction, needsTenant = false): NonNullable<Pin['key']> {
-  const { stored, label, tenant = '', columns } = table
-  const wanted = needsTenant
-    ? `${quoteName(tenant)}::text`
-    : `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})::text`
-  const key = ofColumn ? `pg_catalog.${ofColumn}(${quoteName(column)})` : quoteName(column)
-  const sql = `select ${wanted} from ${quoteTable(stored)} where ${key} operator(pg_catalog.=) `
-  const mayHideSql = `select (pg_catalog.row_security_active(${quoteText(quoteTable(stored))}) or exists (${sql}null))::text`
-  return { table: label, column, sql, isReusable: isReusable(table, column), mayHideSql }
+const mayHideSqlOf = ({ stored }: Table, lookUp: string): string =>
+  `select (pg_catalog.row_security_active(${quoteText(quoteTable(stored))}) or exists (${lookUp}))::text`
+
+/** Returns a look-up up to its WHERE. For a global row, that selects the lowest tenant, or NULL if it `needsTenant`. */
+function selectTenantSql({ stored, tenant = '', columns }: Table, needsTenant = false): string {
+  const wanted = needsTenant ? quoteName(tenant) : `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})`
+  return `select ${wanted}::text from ${quoteTable(stored)}`
 }
 
-/** Returns the parent column that this column refers to, if any, and the column itself. */
-const originsOf = ({ use: { table }, name }: Column): { table: Table; column: string }[] => {
-  const parent = table.parents.get(name)
-  return [...(parent ? [parent] : []), { table, column: name }]
+function keyOf(table: Table, column: string, ofColumn?: CaseFunction, needsTenant = false): NonNullable<Pin['key']> {
+  const key = ofColumn ? `pg_catalog.${ofColumn}(${quoteName(column)})` : quoteName(column)
+  const sql = `${selectTenantSql(table, needsTenant)} where ${key} operator(pg_catalog.=) `
+  const mayHideSql = mayHideSqlOf(table, `${sql}null`)
+  return { table: table.label, column, sql, isReusable: isReusable(table, column), mayHideSql }
 }
+
+/** Returns the parent column that a column refers to. For a new row any parent will do, because the fence checks the write. */
+const parentOf = ({ use: { table, tenantSources }, name }: Column): ReturnType<Table['parents']['get']> =>
+  table.parents.get(name) ?? (tenantSources?.includes(name) === true ? table.optionalParents.get(name) : undefined)
+
+/** Returns the parent column that this column refers to, if any, and the column itself. */
+const originsOf = (column: Column): { table: Table; column: string }[] => {
+  const parent = parentOf(column)
+  return [...(parent ? [parent] : []), { table: column.use.table, column: column.name }]
+}
+
+/** Whether this is a column of an inserted row that says nothing about its tenant. Only its tenant column or a parent does. */
+export const isNewKey = (column: Column): boolean =>
+  column.use.insert !== undefined && column.name !== column.use.table.tenant && parentOf(column) === undefined
 
 /** Whether two rows with equal values in these columns have the same tenant. */
 export function sharesTenant(a: Column, b: Column): boolean {
@@ -105,14 +122,15 @@ export function sharesTenant(a: Column, b: Column): boolean {
 
 /** Returns the pin that known values give to a column, unless it costs more than `costMax`. */
 function pinBy({ target, type }: Equality, slots: readonly Slot[], costMax: number): Pin | undefined {
-  const pin = { slots, type, isInserted: target.use.insert !== undefined }
+  const { insert, tenantSources } = target.use
+  const pin = { slots, type, isInserted: insert !== undefined, ...(tenantSources && { isOptional: true }) }
   for (const { table, column } of originsOf(target)) {
     if (column === table.tenant) {
+      // No tenant is negative, so another condition may tell more.
+      if (slots.some((slot) => 'literal' in slot && slot.isNegated === true)) return undefined
       // A plain INSERT of a NULL tenant makes a global row, which any database may try to store.
       const isOptional = table.columns.get(column)?.notNull === false && !table.stored.followsParent
-      return isOptional && table === target.use.table && target.use.insert === 'plain'
-        ? { ...pin, isInserted: false }
-        : pin
+      return isOptional && table === target.use.table && insert === 'plain' ? { ...pin, isInserted: false } : pin
     }
     const isNewRow = pin.isInserted && table === target.use.table && column === target.name
     // An inserted NULL names no tenant, so a nullable column must not win over a reusable key that is NOT NULL.
@@ -123,14 +141,45 @@ function pinBy({ target, type }: Equality, slots: readonly Slot[], costMax: numb
   return undefined
 }
 
-/** Returns a pin that holds only if each of its look-ups finds a parent that has a tenant. Only probes can use it. */
-export function pinByOptionalParent(condition: Condition): Pin[] | undefined {
-  if (!('target' in condition) || 'use' in condition.source || condition.target.use.insert) return undefined
-  const { target, source: slots, type } = condition
-  const { table, column = '' } = target.use.table.optionalParents.get(target.name) ?? {}
-  return table?.keys.has(column)
-    ? [{ slots, type, isInserted: false, key: keyOf(table, column, undefined, true) }]
-    : undefined
+/** The values of the columns of one use, as far as they are known. */
+type ColumnValues = ReadonlyMap<string, readonly Slot[]>
+
+/** Returns the pin of a key whose columns all have known values. @param condition SQL that narrows the look-up further */
+function pinByColumns(table: Table, names: readonly string[], values: ColumnValues, condition = ''): Pin | undefined {
+  const [first, ...rest] = names.map((name) => ({
+    sql: ` and ${quoteName(name)} operator(pg_catalog.=) `,
+    slots: values.get(name) ?? [],
+    type: table.columns.get(name)?.type ?? 'text',
+  }))
+  if (first === undefined || !names.every((name) => values.has(name))) return undefined
+  const sql = `${selectTenantSql(table)} where true${condition}${first.sql}`
+  const mayHideSql = mayHideSqlOf(table, [{ sql }, ...rest].map((column) => `${column.sql}null`).join(''))
+  const key = { table: table.label, column: names.join(', '), sql, rest, isReusable: true, mayHideSql }
+  return { slots: first.slots, type: first.type, isInserted: false, key }
+}
+
+/**
+ * Returns the pins that the conditions of one use give by a foreign key or a partial unique index. Each holds only if all its
+ * look-ups find a row: a row that they miss may be outside the index, or have a global parent. So only probes can use them.
+ */
+export function tentativePins({ table, insert }: Use, conditions: readonly Condition[]): Pin[] {
+  if (insert !== undefined || table.kind !== 'tenant') return []
+  const values = new Map<string, readonly Slot[]>()
+  for (const each of conditions)
+    if ('target' in each && !('use' in each.source)) values.set(each.target.name, each.source)
+  const byParents = [...values].flatMap(([name, slots]): Pin[] => {
+    const { table: parent, column = '' } = table.parents.get(name) ?? table.optionalParents.get(name) ?? {}
+    const type = table.columns.get(name)?.type
+    if (!type || parent?.keys.has(column) !== true) return []
+    return [{ slots, type, isInserted: false, key: keyOf(parent, column, undefined, !table.parents.has(name)) }]
+  })
+  const predicates = conditions.flatMap((each) => ('predicate' in each ? each.predicate : []))
+  const isRequired = ({ column, value }: ColumnTest): boolean =>
+    predicates.some((each) => each.kind === 'is' && each.column === column && each.value === value)
+  const byIndexes = table.partialKeys.flatMap(({ columns, tests, sql }) =>
+    tests.every(isRequired) ? (pinByColumns(table, columns, values, sql) ?? []) : [],
+  )
+  return [...byParents, ...byIndexes]
 }
 
 /** Returns the pin of a condition such as `upper(slug) = upper($1)`, if its left side has a unique index. */
@@ -147,28 +196,49 @@ function pinByCase({ use: { table }, predicate }: Restriction): Pin[] | undefine
  */
 export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use, Pin>): Map<Use, readonly Pin[]> {
   const pins = new Map<Use, readonly Pin[]>(given.entries().map(([use, pin]) => [use, [pin]]))
+  const equalities = conditions.filter((each) => 'target' in each)
   const known = new Map<Use, Map<string, readonly Slot[]>>()
   const slotsOf = ({ source }: Equality): readonly Slot[] | undefined =>
     'use' in source ? known.get(source.use)?.get(source.name) : source
 
   const byEquality = (equality: Equality, costMax: number): readonly Pin[] | undefined => {
     const { target, source } = equality
-    const { use, name } = target
-    // An inserted row's own key says nothing about its tenant. Only its tenant column or its parent does.
-    const isNewKey = use.insert !== undefined && name !== use.table.tenant && !use.table.parents.has(name)
-    const inherited = 'use' in source && !isNewKey && sharesTenant(target, source) ? pins.get(source.use) : undefined
+    const inherited =
+      'use' in source && !isNewKey(target) && sharesTenant(target, source) ? pins.get(source.use) : undefined
     if (inherited !== undefined) return inherited
     const slots = slotsOf(equality)
     const pin = slots && pinBy(equality, slots, costMax)
     return pin && [pin]
   }
+  /** @param branch conditions that hold beside those that are known for the whole statement */
+  const byCompositeKey = (use: Use, branch: readonly Condition[] = []): readonly Pin[] | undefined => {
+    if (use.table.compositeKeys.length === 0 || use.insert !== undefined) return undefined
+    const values = new Map(known.get(use))
+    for (const each of branch) {
+      const slots = 'target' in each ? slotsOf(each) : undefined
+      if ('target' in each && slots !== undefined) values.set(each.target.name, slots)
+    }
+    spend(use.table.compositeKeys.length * SMALL_STEP)
+    const pin = use.table.compositeKeys.map((key) => pinByColumns(use.table, key, values)).find(Boolean)
+    return pin && [pin]
+  }
+  /** Any of these columns may give a new row its tenant, so each needs a pin. */
+  const byTenantSources = (use: Use, sources: readonly string[], costMax: number): readonly Pin[] | undefined => {
+    spend(equalities.length * SMALL_STEP)
+    const all = sources.map((name) => {
+      const equality = equalities.find(({ target }) => target.use === use && target.name === name)
+      return equality && byEquality(equality, costMax)
+    })
+    return all.length > 0 && all.every((some) => some !== undefined) ? all.flat() : undefined
+  }
   const byCondition = (condition: Condition, costMax: number): readonly Pin[] | undefined => {
     if ('target' in condition) return byEquality(condition, costMax)
-    if ('predicate' in condition) return costMax === COST.reusableKey ? pinByCase(condition) : undefined
+    if ('predicate' in condition) return costMax >= COST.reusableKey ? pinByCase(condition) : undefined
     const all = new Set<Pin>()
     for (const branch of condition.branches) {
       let some: readonly Pin[] | undefined
       for (const each of branch) some ??= byCondition(each, costMax)
+      if (costMax === COST.compositeKey) some ??= byCompositeKey(condition.use, branch)
       spend((branch.length + (some?.length ?? 0)) * SMALL_STEP)
       if (some === undefined) return undefined
       for (const pin of some) all.add(pin)
@@ -189,14 +259,26 @@ export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use,
     const [use, hasNewValues] = [useOf(condition), 'target' in condition && learn(condition)]
     // A `blind` INSERT has an ON CONFLICT that may hit a row of any tenant, so nothing confines it.
     if (use.table.kind !== 'tenant' || use.insert === 'blind' || pins.has(use)) return hasNewValues
-    const found = byCondition(condition, costMax)
+    const found = use.tenantSources ? byTenantSources(use, use.tenantSources, costMax) : byCondition(condition, costMax)
     if (found !== undefined) pins.set(use, found)
     return hasNewValues || found !== undefined
   }
   // Repeat until nothing changes. Cheap pins go first, and an equality goes before an OR, which names more tenants.
-  const equalities = conditions.filter((each) => 'target' in each)
-  for (const costMax of Object.values(COST))
+  const settle = (costMax: number): void => {
     for (const some of equalities.length < conditions.length ? [equalities, conditions] : [equalities])
       while (some.filter((each) => propagate(each, costMax)).length > 0);
+  }
+  for (const costMax of [COST.tenant, COST.key, COST.reusableKey]) settle(costMax)
+  // An OR goes before a composite key, because `(a, b) IN ((1, 2), (3, 4))` names two rows, and its columns alone name four.
+  const loose = [...new Set(conditions.map(useOf))].filter(
+    (use) => use.table.kind === 'tenant' && use.table.compositeKeys.length > 0 && !pins.has(use),
+  )
+  if (loose.length > 0) settle(COST.compositeKey)
+  for (const use of loose) {
+    const found = pins.has(use) ? undefined : byCompositeKey(use)
+    if (found === undefined) continue
+    pins.set(use, found)
+    settle(COST.compositeKey)
+  }
   return pins
 }

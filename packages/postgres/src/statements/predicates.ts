@@ -18,16 +18,23 @@ export interface Comparison {
   readonly column: string
   readonly operator: string
   readonly slots: readonly Slot[]
-  readonly type: KeyType | 'timestamptz'
+  readonly type: KeyType | 'timestamptz' | 'boolean'
   readonly ofColumn?: CaseFunction | undefined
   readonly ofValue?: CaseFunction | undefined
   /** The value is `now()`, plus or minus the interval in `slots`. The statement's own session must compute it. */
   readonly fromNow?: '+' | '-'
 }
 
+/** `column IS value` */
+export interface ColumnTest {
+  readonly kind: 'is'
+  readonly column: string
+  readonly value: 'null' | 'not null' | 'true' | 'false'
+}
+
 export type Predicate =
   | Comparison
-  | { readonly kind: 'is'; readonly column: string; readonly value: 'null' | 'not null' | 'true' | 'false' }
+  | ColumnTest
   /** `$1 IS NULL` */
   | { readonly kind: 'null-parameter'; readonly parameter: number }
 
@@ -37,6 +44,7 @@ const OPERATORS: Record<Comparison['type'], readonly string[]> = {
   bigint: ORDERING,
   timestamptz: ORDERING,
   uuid: ['=', '<>'],
+  boolean: ['=', '<>'],
   text: ['=', '<>', '~~', '~~*'],
 }
 
@@ -52,12 +60,19 @@ export const acceptsNull = (predicate: Predicate): boolean =>
 
 /** Returns the predicate that a condition is, if any. A plain equality of a key type is left to `Conditions`. */
 export function predicateOf(node: Node, scope: Scope, catalog: Catalog, constants: Constants): Recognized | undefined {
-  if ('A_Expr' in node) return comparisonOf(node.A_Expr, scope, catalog, constants)
-  const is = (tested: Node | undefined, value: 'null' | 'not null' | 'true' | 'false'): Recognized | undefined => {
+  const is = (tested: Node | undefined, value: ColumnTest['value']): Recognized | undefined => {
     const target = declaredColumn(tested, scope)
     // A subquery can return NULL in place of a value that its table has.
     if (target === undefined || (value === 'null' && target.isDerived === true)) return undefined
     return { target, predicate: { kind: 'is', column: target.name, value } }
+  }
+  if ('A_Expr' in node) {
+    const [tested, value] = booleanTestOf(node.A_Expr, scope, catalog) ?? []
+    return tested ? is(tested, value ? 'true' : 'false') : comparisonOf(node.A_Expr, scope, catalog, constants)
+  }
+  if ('BooleanTest' in node) {
+    const { arg, booltesttype: test } = node.BooleanTest
+    return test === 'IS_TRUE' || test === 'IS_FALSE' ? is(arg, test === 'IS_TRUE' ? 'true' : 'false') : undefined
   }
   if ('BoolExpr' in node) return node.BoolExpr.boolop === 'NOT_EXPR' ? is(node.BoolExpr.args?.[0], 'false') : undefined
   if (!('NullTest' in node)) return is(node, 'true')
@@ -66,6 +81,22 @@ export function predicateOf(node: Node, scope: Scope, catalog: Catalog, constant
   return arg !== undefined && 'ParamRef' in arg
     ? { predicate: { kind: 'null-parameter', parameter: arg.ParamRef.number ?? 0 } }
     : is(arg, 'null')
+}
+
+/** Recognizes `flag = TRUE`, `FALSE <> flag` and the like. Returns the column, and the value that it must have. */
+function booleanTestOf(
+  { kind, name, lexpr, rexpr }: A_Expr,
+  scope: Scope,
+  catalog: Catalog,
+): [Node, boolean] | undefined {
+  const operator = namesOf(name).join('.')
+  if (kind !== 'AEXPR_OP' || !OPERATORS.boolean.includes(operator) || catalog.ownOperators.has(operator))
+    return undefined
+  const [tested, constant] = lexpr !== undefined && 'A_Const' in lexpr ? [rexpr, lexpr] : [lexpr, rexpr]
+  const value = constant !== undefined && 'A_Const' in constant ? constant.A_Const.boolval : undefined
+  const column = value && declaredColumn(tested, scope)
+  if (!tested || column?.use.table.columns.get(column.name)?.isBoolean !== true) return undefined
+  return [tested, (value?.boolval === true) === (operator === '=')]
 }
 
 function declaredColumn(node: Node | undefined, scope: Scope): Column | undefined {
@@ -84,13 +115,16 @@ function comparisonOf(
   const [[left, ofColumn], [right, ofValue]] = [withoutCase(lexpr, catalog), withoutCase(rexpr, catalog)]
   const target = declaredColumn(left, scope)
   const stored = target?.use.table.columns.get(target.name)
-  const type = stored?.isTimestamptz === true ? 'timestamptz' : stored?.type
+  const type = stored?.isTimestamptz === true ? 'timestamptz' : stored?.isBoolean === true ? 'boolean' : stored?.type
   if (!target || !type || !OPERATORS[type].includes(operator) || catalog.ownOperators.has(operator)) return undefined
   const changesCase = (ofColumn ?? ofValue) !== undefined
-  if (changesCase ? type !== 'text' : operator === '=' && type !== 'timestamptz') return undefined
+  const isKeyType = type !== 'timestamptz' && type !== 'boolean'
+  if (changesCase ? type !== 'text' : operator === '=' && isKeyType) return undefined
   const relative = type === 'timestamptz' && /^[<>]=?$/.test(operator) && relativeTime(right, catalog, constants)
   if (relative) return { target, predicate: { kind: 'comparison', column: target.name, operator, type, ...relative } }
-  const slots = type === 'timestamptz' ? timeSlots(right, type, constants) : constants.slotsOf(right, type)
+  const slots = isKeyType
+    ? constants.slotsOf(right, type)
+    : slotsAs(right, type === 'boolean' ? 'bool' : type, constants)
   return (
     slots && {
       target,
@@ -107,7 +141,11 @@ function withoutCase(node: Node | undefined, catalog: Catalog): [Node | undefine
 }
 
 /** Returns the slot of a literal or parameter, which may be cast to this type. */
-function timeSlots(node: Node | undefined, type: 'timestamptz' | 'interval', constants: Constants): Slot[] | undefined {
+function slotsAs(
+  node: Node | undefined,
+  type: 'timestamptz' | 'interval' | 'bool',
+  constants: Constants,
+): Slot[] | undefined {
   const cast = node !== undefined && 'TypeCast' in node ? node.TypeCast : undefined
   const name = namesOf(cast?.typeName?.names).join('.')
   const value = [type, `pg_catalog.${type}`].includes(name) && !cast?.typeName?.typmods ? cast?.arg : node
@@ -132,7 +170,7 @@ function relativeTime(
 ): Pick<Comparison, 'slots' | 'fromNow'> | undefined {
   if (isNow(node, catalog)) return { slots: [], fromNow: '+' }
   if (node === undefined || !('A_Expr' in node) || !isNow(node.A_Expr.lexpr, catalog)) return undefined
-  const [fromNow, slots] = [namesOf(node.A_Expr.name).join(), timeSlots(node.A_Expr.rexpr, 'interval', constants)]
+  const [fromNow, slots] = [namesOf(node.A_Expr.name).join(), slotsAs(node.A_Expr.rexpr, 'interval', constants)]
   return slots && (fromNow === '+' || fromNow === '-') && !catalog.ownOperators.has(fromNow)
     ? { slots, fromNow }
     : undefined

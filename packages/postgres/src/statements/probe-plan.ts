@@ -5,10 +5,10 @@ import type { KeyType } from '../db/keys.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
 import type { Findings } from './findings.ts'
-import { pinByOptionalParent, pinsOf, sharesTenant, useOf } from './pins.ts'
+import { isNewKey, pinsOf, sharesTenant, tentativePins, useOf } from './pins.ts'
 import type { Condition, Pin } from './pins.ts'
 import type { Predicate } from './predicates.ts'
-import type { Use } from './scope.ts'
+import type { Column, Use } from './scope.ts'
 
 /** A statement with more uses, or with more conditions and values, is not probed. */
 const [USES_MAX, SIZE_MAX] = [64, 2_000]
@@ -19,11 +19,22 @@ export interface PlannedColumn {
   readonly column: string
 }
 
-/** What a row must meet to affect the statement. A `join` is true if the column has one of the values of its source. */
-export type Filter =
-  | Predicate
-  | { readonly kind: 'and' | 'or'; readonly parts: readonly Filter[] }
-  | { readonly kind: 'join'; readonly column: string; readonly type: KeyType; readonly source: PlannedColumn }
+/** A condition that is true if the column has one of the values of its source. */
+export interface Join {
+  readonly kind: 'join'
+  readonly column: string
+  readonly type: KeyType
+  readonly source: PlannedColumn
+  /** The column is unique, so the rows that this database owns leave none for others if they have all the values. */
+  readonly isKey?: boolean
+  /** The values are texts in a tenant's rows, and must not be sent to another region. */
+  readonly isContent?: boolean
+  /** The source is the tenant column of a parent. The condition holds only if none of the parents is a global row. */
+  readonly needsTenants?: boolean
+}
+
+/** What a row must meet to affect the statement. */
+export type Filter = Predicate | { readonly kind: 'and' | 'or'; readonly parts: readonly Filter[] } | Join
 
 export interface PlannedUse {
   readonly table: QualifiedName
@@ -32,8 +43,12 @@ export interface PlannedUse {
   readonly filter: Filter
   /** The values of the statement that name the tenants of this use, if any do. */
   readonly pins: readonly Pin[] | undefined
+  /** Pins that each name the tenants if all their look-ups find a row. They help if `pins` name a missing row, or nothing. */
+  readonly tentativePins: readonly Pin[]
   /** The rows are new, so no query finds them. */
   readonly isInserted: boolean
+  /** The use stands for those rows of another use that matter under one branch of an OR. It only narrows that one. */
+  readonly isBranch: boolean
 }
 
 export interface ProbePlan {
@@ -57,7 +72,19 @@ const tenantOf = ({ tenant, columns }: Table): PlannedUse['tenant'] =>
 /** Returns the plan for a single statement whose uses are all known, or undefined if probes cannot find its tenants. */
 export function probePlanOf(found: Findings): ProbePlan | undefined {
   if (found.uses.size > USES_MAX || found.conditions.length > SIZE_MAX) return undefined
-  const [uses, all]: [Use[], Condition[]] = [[], [...found.conditions]]
+  // With its branches, a plan may be too large.
+  const withBranches = found.byBranch.length > 0 ? planOf(found, [...found.conditions, ...found.byBranch]) : undefined
+  return withBranches ?? planOf(found, [...found.conditions])
+}
+
+/** Whether a child's column is one of its `via` keys, and the other column is the one that it refers to. */
+function isViaTo({ use: { table }, name }: Column, parent: Column): boolean {
+  const referred = table.via.includes(name) ? table.optionalParents.get(name) : undefined
+  return referred?.table === parent.use.table && referred.column === parent.name
+}
+
+function planOf(found: Findings, all: Condition[]): ProbePlan | undefined {
+  const uses: Use[] = []
   for (const use of found.uses.keys()) {
     if (found.usesInRoutines.has(use) || use.table.columns.get(use.table.tenant ?? '')?.type === null) return undefined
     const parts = use.insert === 'blind' ? partsOfUpsert(use, found.conditions) : { uses: [use], conditions: [] }
@@ -69,7 +96,7 @@ export function probePlanOf(found: Findings): ProbePlan | undefined {
   const pins = pinsOf(all, new Map())
   let size = 0
 
-  const join = (column: string, type: KeyType, source: Use, name: string): Filter => {
+  const join = (column: string, type: KeyType, source: Use, name: string): Join => {
     if (!uses.includes(source)) uses.push(source)
     return { kind: 'join', column, type, source: { use: uses.indexOf(source), column: name } }
   }
@@ -85,22 +112,34 @@ export function probePlanOf(found: Findings): ProbePlan | undefined {
       return insert ? TRUE : { kind: 'comparison', column: target.name, operator: '=', slots: source, type }
     }
     const [own, other] = [tenantOf(table), tenantOf(source.use.table)]
-    if (source.use.table.kind === 'local' || (other && !found.uses.has(source.use))) return TRUE
-    const isNewKey = insert !== undefined && target.name !== table.tenant && !table.parents.has(target.name)
-    if (own && other && !isNewKey && sharesTenant(target, source))
+    const isProbed = found.uses.has(source.use) || source.use.isBranch === true
+    if (source.use.table.kind === 'local' || (other && !isProbed)) return TRUE
+    // One of several parents says nothing about a new row in which it is NULL.
+    if ((target.use.tenantSources?.length ?? 0) > 1) return TRUE
+    if (own && other && !isNewKey(target) && sharesTenant(target, source))
       return join(own.column, own.type, source.use, other.column)
+    if (insert !== undefined) return TRUE
     // The values of a join are sent to other regions. Of a tenant's rows, only ids may go there.
     const isContent = other !== undefined && type === 'text' && source.name !== other.column
-    return insert || isContent ? TRUE : join(target.name, type, source.use, source.name)
+    const byValue = {
+      ...join(target.name, type, source.use, source.name),
+      isKey: table.keys.has(target.name),
+      isContent,
+    }
+    if (!own || !other || !isViaTo(target, source)) return byValue
+    const byTenant = { ...join(own.column, own.type, source.use, other.column), needsTenants: true }
+    return { kind: 'and', parts: [byTenant, byValue] }
   }
 
   const planned: PlannedUse[] = []
-  // The list grows by the global tables that the filters refer to.
+  // The list grows by the global tables and the branches that the filters refer to.
   for (const use of uses) {
     const { schema, name } = use.table.stored
     const [filter, isInserted] = [allOf(conditions.get(use)), use.insert !== undefined]
-    const own = pins.get(use) ?? conditions.get(use)?.map(pinByOptionalParent).find(Boolean)
-    planned.push({ table: { schema, name }, tenant: tenantOf(use.table), filter, pins: own, isInserted })
+    const tentative = tentativePins(use, conditions.get(use) ?? [])
+    const own = pins.get(use) ?? (tentative.length > 0 ? tentative.slice(0, 1) : undefined)
+    const [tenant, isBranch] = [tenantOf(use.table), use.isBranch === true]
+    planned.push({ table: { schema, name }, tenant, filter, pins: own, tentativePins: tentative, isInserted, isBranch })
     if (uses.length > USES_MAX || size > SIZE_MAX) return undefined
   }
   const selection = (['local', 'remote'] as const).find((where) => isSelective(planned, uses, where))
@@ -141,9 +180,10 @@ function isSelective(planned: readonly PlannedUse[], uses: readonly Use[], where
     if (filter.kind === 'null-parameter') return false
     if (filter.kind === 'is') return filter.column === table.tenant && filter.value === 'null'
     if (where === 'local' && table.kind === 'tenant' && filter.column !== table.tenant) return false
-    if (filter.kind === 'join') return selected.has(filter.source.use)
+    if (filter.kind === 'join')
+      return selected.has(filter.source.use) && (filter.isContent !== true || filter.isKey === true)
     const isKey = table.caseKeys.has(`${filter.ofColumn} ${filter.column}`) || identifiesRows(table, filter.column)
-    return filter.operator === '=' && isKey
+    return filter.operator === '=' && filter.type !== 'boolean' && isKey
   }
   for (let before = -1; before < selected.size;) {
     before = selected.size
@@ -154,5 +194,5 @@ function isSelective(planned: readonly PlannedUse[], uses: readonly Use[], where
       if (!selected.has(at) && (isPinned || (!mayHideRows && selects(filter, table)))) selected.add(at)
     }
   }
-  return planned.every(({ tenant }, at) => tenant === undefined || selected.has(at))
+  return planned.every(({ tenant, isBranch }, at) => tenant === undefined || isBranch || selected.has(at))
 }

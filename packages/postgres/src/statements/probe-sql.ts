@@ -4,7 +4,7 @@
 import { homeTenant, tenantSql } from '../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { CaseFunction, Comparison } from './predicates.ts'
-import type { Filter, PlannedColumn, PlannedUse } from './probe-plan.ts'
+import type { Filter, Join, PlannedUse } from './probe-plan.ts'
 
 /** A probe that matches more rows, or finds more different values or a longer one, has no result. */
 const [ROWS_MAX, VALUES_MAX, VALUE_BYTES_MAX] = [100_000, 1_000, 128]
@@ -15,9 +15,12 @@ export type Values = readonly string[] | undefined
 /** What is known about one execution of a statement. */
 export interface Known {
   comparedIn(comparison: Comparison): Values
-  joinedFrom(column: PlannedColumn): Values
+  joinedBy(join: Join): Values
   mayBeNull(parameter: number): boolean
 }
+
+/** The types whose usual names are keywords, and so cannot be qualified. */
+const TYPE_NAMES: Partial<Record<Comparison['type'], string>> = { bigint: 'int8', boolean: 'bool' }
 
 const call = (name: CaseFunction | undefined, sql: string): string => (name ? `pg_catalog.${name}(${sql})` : sql)
 
@@ -32,10 +35,10 @@ export function conditionOf(filter: Filter, use: PlannedUse, known: Known): stri
   if (filter.kind === 'null-parameter') return known.mayBeNull(filter.parameter)
   const column = quoteName(filter.column)
   if (filter.kind === 'is') return `${column} is ${filter.value}`
-  const values = filter.kind === 'join' ? known.joinedFrom(filter.source) : known.comparedIn(filter)
+  const values = filter.kind === 'join' ? known.joinedBy(filter) : known.comparedIn(filter)
   if (values === undefined || values.length === 0) return values === undefined
   const { operator = '=', ofColumn, ofValue }: Partial<Comparison> = filter.kind === 'join' ? {} : filter
-  const type = `pg_catalog.${filter.type === 'bigint' ? 'int8' : filter.type}`
+  const type = `pg_catalog.${TYPE_NAMES[filter.type] ?? filter.type}`
   const list = values.map((value) => call(ofValue, `${quoteText(value)}::${type}`)).join(', ')
   const sql = `${call(ofColumn, column)} operator(pg_catalog.${operator}) ${values.length > 1 ? `any (array[${list}])` : list}`
   // A row without a tenant counts as one of the home tenant.
@@ -57,6 +60,11 @@ export function valuesSql({ table, tenant }: PlannedUse, column: string, conditi
       and not pg_catalog.row_security_active(${quoteText(quoteTable(table))})
       and pg_catalog.to_regclass(${quoteText(`pg_temp.${quoteName(table.name)}`)}) is null`
 }
+
+/** Like {@link valuesSql} for the tenant column, but returns no row unless the rows have `count` different values in `key`. */
+export const tenantsOfKeysSql = (use: PlannedUse, key: string, condition: string, count: number): string =>
+  `${valuesSql(use, use.tenant?.column ?? '', condition)}
+      and (select pg_catalog.count(distinct ${quoteName(key)}) from ${quoteTable(use.table)} where ${condition}) operator(pg_catalog.=) ${count}`
 
 /** Returns all values in the results of {@link valuesSql}, or undefined if one of the queries had no result. */
 export function valuesIn(results: readonly (string | undefined)[]): Values {

@@ -9,6 +9,9 @@
 // its result narrows the tables that are joined to it. Global tables, which every database has, are read only where the statement
 // will run, so neither the lag of their other copies nor the transaction's own writes can hide a row.
 //
+// A join to a unique key needs no other owner if this database owns a row for each of the values. So `select * from logs l left
+// join orders o on o.id = l.order_id where l.id = 7` is settled locally, without assuming that a log has the tenant of its order.
+//
 // "Here" and "local" mean the database that is to run the statement. A use is one mention of a table in the statement, and its
 // filter is the tree of those conditions. Pins are the statement's values that name tenants, and a look-up is a query for the
 // tenant of a row with a given key. `Values` is a list of a column's possible values, or undefined if they are not known.
@@ -16,12 +19,13 @@
 import type { KeyRange } from '@meridian/topology'
 import { homeTenant, rangesCondition } from '../db/keys.ts'
 import type { AnalyzedText } from './analyzer.ts'
+import type { Pin } from './pins.ts'
 import type { Comparison } from './predicates.ts'
-import type { Filter, PlannedColumn, PlannedUse } from './probe-plan.ts'
-import { conditionOf, timeSql, valuesIn, valuesSql } from './probe-sql.ts'
+import type { Filter, Join, PlannedColumn, PlannedUse } from './probe-plan.ts'
+import { conditionOf, tenantsOfKeysSql, timeSql, valuesIn, valuesSql } from './probe-sql.ts'
 import type { Known, Values } from './probe-sql.ts'
 import { comparedValues, namedBy } from './values.ts'
-import type { Bound } from './values.ts'
+import type { Bound, Named } from './values.ts'
 
 /** The limits for the round trips of one statement, for those of them that go to other regions, and for its look-ups. */
 const [ROUNDS_MAX, REMOTE_ROUNDS_MAX, LOOK_UPS_MAX] = [24, 3, 1_000]
@@ -50,18 +54,24 @@ interface Query {
   readonly condition: string
   /** Only this database need be asked, because every database has the whole table, or this one owns all the use's tenants. */
   readonly isLocal: boolean
+  /** The condition only names `count` values of the unique column `column`. The result counts if all these rows are owned here. */
+  readonly keys?: { readonly column: string; readonly count: number }
 }
 
 const idOf = ({ use, column }: PlannedColumn): string => `${use} ${column}`
 
-const sqlOf = ({ use, target, condition }: Query): string => valuesSql(use, target.column, condition)
+const sqlOf = ({ use, target, condition, keys }: Query): string =>
+  keys ? tenantsOfKeysSql(use, keys.column, condition, keys.count) : valuesSql(use, target.column, condition)
+
+/** Returns the conditions of a filter that every row must meet. */
+const conjunctsOf = (filter: Filter): Filter[] => (filter.kind === 'and' ? filter.parts.flatMap(conjunctsOf) : [filter])
 
 /** Returns the single conditions of a filter, without the ANDs and ORs that combine them. */
 const leavesOf = (filter: Filter): Filter[] => ('parts' in filter ? filter.parts.flatMap(leavesOf) : [filter])
 
 /**
  * The search for the tenants of one execution of a statement. The code that writes a probe's SQL asks it for the values that
- * are known so far, through the three methods of `Known`: `comparedIn`, `joinedFrom` and `mayBeNull`.
+ * are known so far, through the three methods of `Known`: `comparedIn`, `joinedBy` and `mayBeNull`.
  */
 export class Probing implements Known {
   /**
@@ -77,16 +87,24 @@ export class Probing implements Known {
   readonly #uses: readonly PlannedUse[]
   /** The tenant column of each use of a tenant table. */
   readonly #tenantColumns: readonly PlannedColumn[]
+  /** The same without the branches of ORs, whose tenants count only through the uses that they narrow. */
+  readonly #reached: readonly PlannedColumn[]
   /** All values that a column can have in the rows that affect the statement. */
   readonly #values = new Map<string, Values>()
-  /** The condition of the last probe of each column. */
-  readonly #asked = new Map<string, string>()
+  /** The probes that have run, by their column and SQL. */
+  readonly #asked = new Set<string>()
   /** The values that each probe has found, by its SQL for this database. `isUnchanged` runs these queries again. */
   readonly #localResults = new Map<string, Values>()
 
   /** The value of each comparison with `now()`. */
   #times: ReadonlyMap<Comparison, Values> | undefined
   #charsLeft = CHARS_MAX
+  /** What a probe may carry to other regions. */
+  readonly #shareable: Known = {
+    comparedIn: (comparison) => this.comparedIn(comparison),
+    joinedBy: (join) => (join.isContent === true ? undefined : this.joinedBy(join)),
+    mayBeNull: (parameter) => this.mayBeNull(parameter),
+  }
 
   constructor(analyzed: AnalyzedText, parameters: readonly Bound[], databases: ProbedDatabases) {
     this.#analyzed = analyzed
@@ -94,6 +112,7 @@ export class Probing implements Known {
     this.#databases = databases
     this.#uses = analyzed.analysis.probePlan?.uses ?? []
     this.#tenantColumns = this.#uses.flatMap(({ tenant }, use) => (tenant ? { use, column: tenant.column } : []))
+    this.#reached = this.#tenantColumns.filter(({ use }) => this.#uses[use]?.isBranch !== true)
   }
 
   /**
@@ -113,7 +132,7 @@ export class Probing implements Known {
     this.#times ??= await this.#readTimes()
     for (let [rounds, remoteRounds] = [0, 0]; ; rounds++) {
       this.#propagate()
-      const tenants = unionOf(this.#tenantColumns.map((column) => this.#valuesOf(column)))
+      const tenants = unionOf(this.#reached.map((column) => this.#valuesOf(column)))
       if ((tenants && (areHere(tenants) || canGoTo(tenants))) || rounds === ROUNDS_MAX) return tenants
       const queries = this.#nextQueries()
       const local = queries.filter(({ isLocal }) => isLocal)
@@ -151,8 +170,9 @@ export class Probing implements Known {
   }
 
   /** The values that a join can take from the column `source` of another use. */
-  joinedFrom(source: PlannedColumn): Values {
-    return this.#withinLimit(() => this.#valuesOf(source))
+  joinedBy({ source, type, needsTenants }: Join): Values {
+    const values = this.#withinLimit(() => this.#valuesOf(source))
+    return needsTenants === true && values?.includes(homeTenant(type)) === true ? undefined : values
   }
 
   #withinLimit(read: () => Values): Values {
@@ -203,23 +223,28 @@ export class Probing implements Known {
     const { analysis, literals } = this.#analyzed
     // `namedBy` reads pins only from an analysis that does not reach all tenants. So each use's pins are passed as a `keyed`
     // one.
-    const named = this.#uses.map(
-      ({ pins }) => pins && namedBy({ analysis: { ...analysis, reach: 'keyed', pins }, literals }, this.#parameters),
+    const nameBy = (pins: readonly Pin[]): Named | [] =>
+      namedBy({ analysis: { ...analysis, reach: 'keyed', pins }, literals }, this.#parameters) ?? []
+    const named = this.#uses.map(({ pins, tentativePins }) =>
+      [...(pins ? [pins] : []), ...tentativePins.map((pin) => [pin])].flatMap(nameBy),
     )
-    const lookUps = [...new Set(named.flatMap((each) => each?.lookUps ?? []))].slice(0, LOOK_UPS_MAX)
+    const lookUps = [...new Set(named.flat().flatMap((each) => each.lookUps))].slice(0, LOOK_UPS_MAX)
     const results = lookUps.length === 0 ? [] : await this.#databases.askHere(lookUps)
     const found = new Map(lookUps.map((sql, at) => [sql, results[at]]))
-    for (const column of this.#tenantColumns) {
-      const own = named[column.use]
-      const ofKeys = own?.lookUps.map((sql) => found.get(sql))
-      // A copy may be stale, so only a row that this database owns proves its tenant.
-      if (own && ofKeys?.every((tenant) => tenant !== undefined) && this.#databases.areHere(ofKeys))
-        this.#values.set(idOf(column), unionOf([own.tenants, ofKeys]))
-    }
+    for (const column of this.#tenantColumns)
+      for (const own of named[column.use] ?? []) {
+        const ofKeys = own.lookUps.map((sql) => found.get(sql))
+        // A copy may be stale, so only a row that this database owns proves its tenant.
+        if (ofKeys.every((tenant) => tenant !== undefined) && this.#databases.areHere(ofKeys))
+          this.#values.set(idOf(column), this.#better(this.#valuesOf(column), unionOf([own.tenants, ofKeys])))
+      }
   }
 
-  #isHere(column: PlannedColumn): boolean {
-    const tenants = this.#valuesOf(column)
+  /** Whether this database has all rows of a use: every database has the whole table, or this one owns the use's tenants. */
+  #isLocal(use: number): boolean {
+    const column = this.#uses[use]?.tenant?.column
+    if (column === undefined) return true
+    const tenants = this.#valuesOf({ use, column })
     return tenants !== undefined && this.#databases.areHere(tenants)
   }
 
@@ -253,7 +278,7 @@ export class Probing implements Known {
     const tenant = filter.column === use.tenant?.column ? use.tenant : undefined
     // Rows whose tenant column is NULL are global, and are routed as rows of the lowest tenant, `homeTenant`.
     if (filter.kind === 'is') return tenant && filter.value === 'null' ? [homeTenant(tenant.type)] : undefined
-    const values = filter.kind === 'join' ? this.joinedFrom(filter.source) : this.comparedIn(filter)
+    const values = filter.kind === 'join' ? this.joinedBy(filter) : this.comparedIn(filter)
     // `ofColumn` and `ofValue` are calls of `upper` or `lower` on either side, with which the value is not the tenant itself.
     const isEquality = filter.kind === 'join' || (filter.operator === '=' && !filter.ofColumn && !filter.ofValue)
     // A condition on any column that has no possible value matches no row, and so no tenant.
@@ -262,26 +287,60 @@ export class Probing implements Known {
 
   /** Returns the probes that may narrow a use whose tenants are not known to be here, and that have not run yet. */
   #nextQueries(): Query[] {
-    const wanted = new Map(this.#tenantColumns.map((column) => [idOf(column), column]))
+    const wanted = new Map(this.#reached.map((column) => [idOf(column), column]))
     const queries: Query[] = []
     // `wanted` grows during the loop: a column's probe needs the values of the columns that its table is joined to.
-    for (const [id, target] of wanted) {
+    for (const target of wanted.values()) {
       const use = this.#uses[target.use]
       // No query can find the rows that the statement has yet to insert.
       if (use === undefined || use.isInserted) continue
       const { tenant, filter } = use
       const source = tenant && { use: target.use, column: tenant.column }
-      const isLocal = source === undefined || this.#isHere(source)
+      const isLocal = this.#isLocal(target.use)
       // The use's tenants are known to be here, so only its other columns are worth a probe.
       if (isLocal && target.column === tenant?.column) continue
-      for (const each of leavesOf(filter)) if (each.kind === 'join') wanted.set(idOf(each.source), each.source)
+      for (const each of leavesOf(filter)) {
+        if (each.kind !== 'join') continue
+        // Content is read only in this database, and only for a probe that stays here too.
+        const mayRead = each.isContent !== true || (this.#isLocal(each.source.use) && (isLocal || each.isKey === true))
+        if (mayRead) wanted.set(idOf(each.source), each.source)
+      }
+      if (!isLocal && target.column === tenant?.column) queries.push(...this.#keyQueries(target, use))
       // A local probe of a tenant table is limited to the tenants that are known for its use.
       const ownTenants: Filter[] = tenant && source && isLocal ? [{ kind: 'join', ...tenant, source }] : []
-      const condition = String(conditionOf({ kind: 'and', parts: [filter, ...ownTenants] }, use, this))
+      const condition = String(
+        conditionOf({ kind: 'and', parts: [filter, ...ownTenants] }, use, isLocal ? this : this.#shareable),
+      )
       // A condition of `true` narrows nothing.
-      if (condition !== 'true' && condition !== this.#asked.get(id)) queries.push({ target, use, condition, isLocal })
+      if (condition !== 'true') queries.push({ target, use, condition, isLocal })
     }
-    return queries
+    return queries.filter((query) => !this.#asked.has(`${idOf(query.target)} ${sqlOf(query)}`))
+  }
+
+  /** Returns the local probes for the tenants of the rows that a use joins by a unique key. */
+  #keyQueries(target: PlannedColumn, use: PlannedUse): Query[] {
+    return conjunctsOf(use.filter).flatMap((each) => {
+      const count = each.kind === 'join' && each.isKey === true ? this.#valuesOf(each.source)?.length : undefined
+      const condition = count === undefined ? true : conditionOf(each, use, this)
+      if (each.kind !== 'join' || count === undefined || typeof condition !== 'string') return []
+      return { target, use, condition, isLocal: true, keys: { column: each.column, count } }
+    })
+  }
+
+  /**
+   * Whether a commit in this database can lead the statement to other owners by adding a value to a column. A new tenant in a
+   * tenant column is owned here, so it can do that only through a join with another column, or by being the global rows.
+   */
+  #leadsFurther(target: PlannedColumn): boolean {
+    const isFollowed = ({ tenant, filter }: PlannedUse): boolean =>
+      tenant !== undefined &&
+      leavesOf(filter).some(
+        (each) =>
+          each.kind === 'join' &&
+          idOf(each.source) === idOf(target) &&
+          (each.column !== tenant.column || each.needsTenants === true),
+      )
+    return target.column !== this.#uses[target.use]?.tenant?.column || this.#uses.some(isFollowed)
   }
 
   /** Runs probes here and, if `askOthers` is given, at each other owner for its own ranges. Records the union of the results. */
@@ -295,13 +354,14 @@ export class Probing implements Known {
     // This database's copies of other tenants count too: the statement would see a row that its owner has deleted.
     const local = await this.#databases.askHere(queries.map(sqlOf))
     for (const [at, query] of queries.entries()) {
-      const { target, use, condition } = query
-      this.#asked.set(idOf(target), condition)
+      const { target, keys } = query
+      this.#asked.add(`${idOf(target)} ${sqlOf(query)}`)
       const values = valuesIn([local, ...(remote ?? [])].map((results) => results[at]))
-      if (values === undefined) continue
+      // A copy may be stale, so only rows that this database owns prove where the keys are.
+      if (values === undefined || (keys !== undefined && !this.#databases.areHere(values))) continue
       this.#values.set(idOf(target), values)
       this.#localResults.set(sqlOf(query), values)
-      this.hasFollowedJoins ||= target.column !== use.tenant?.column
+      this.hasFollowedJoins ||= this.#leadsFurther(target)
     }
   }
 }

@@ -18,10 +18,14 @@ export interface Use {
   readonly arbiters?: readonly (readonly string[])[] | undefined
   /** The inserted rows are of new tenants, or of none. */
   readonly isSignUp?: boolean
+  /** For a plain INSERT into a child table: the parents that may give a row its tenant. A row with NULL in all is global. */
+  readonly tenantSources?: readonly string[] | undefined
   /** The INSERT is in the client's own text, and its VALUES has one row. */
   readonly isOneRow?: boolean
   /** The row is NEW or OLD of a trigger, and so need not be in the table. */
   readonly isTriggerRow?: boolean
+  /** The use stands for those rows of another use that matter under one branch of an OR (`branches.ts`). */
+  readonly isBranch?: boolean
 }
 
 export interface Column {

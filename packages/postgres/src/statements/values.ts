@@ -44,11 +44,18 @@ const OIDS: Record<KeyType, readonly number[]> = {
 }
 /** The OIDs by which a client leaves a parameter's type to PostgreSQL: unspecified, and `unknown`. */
 const UNTYPED = new Set([0, 705])
-const NUMERIC = 1700
+const [BOOLEAN, NUMERIC] = [16, 1700]
+/** The spellings of booleans that drivers send. */
+const BOOLEANS: ReadonlyMap<string | undefined, string> = new Map([
+  ...['t', 'true', '1'].map((text) => [text, 'true'] as const),
+  ...['f', 'false', '0'].map((text) => [text, 'false'] as const),
+])
 /** Reading more values than this would hold up other sessions, so such a statement counts as open. */
 const LIMITS = { arrayBytes: 512 * 1024, bytes: 4 * 1024 * 1024, values: 10_000 }
 /** The most bytes of values in one comparison that is copied into a probe, a query that finds a statement's tenants. */
 const COMPARED_BYTES_MAX = 64 * 1024
+/** The most look-ups for one value in the first column of a composite key. */
+const COMBINATIONS_MAX = 100
 /** The OIDs of `timestamptz` and `interval`. */
 const TIME_OIDS: readonly number[] = [1184, 1186]
 /** Matches a time with its offset, which means the same under all settings. */
@@ -131,7 +138,18 @@ function slotValues(
   parameters: readonly Bound[],
 ): Value[] {
   if ('parameter' in slot) return parameterValues(parameters[slot.parameter - 1], type, slot)
-  return slot.isArray ? textArray(literals[slot.literal]) : [literals[slot.literal]]
+  const value = literals[slot.literal]
+  return slot.isArray ? textArray(value) : [slot.isNegated === true ? value && `-${value}` : value]
+}
+
+/** Returns `true` or `false` for a literal or parameter that is certainly a boolean. */
+function booleanValue(slot: Slot, literals: AnalyzedText['literals'], parameters: readonly Bound[]): Value {
+  const read = (text: Value): Value => BOOLEANS.get(text?.toLowerCase())
+  if ('literal' in slot) return read(literals[slot.literal])
+  const { value, isBinary, type = -1 } = parameters[slot.parameter - 1] ?? {}
+  if (!value) return value
+  if (type !== BOOLEAN && !(UNTYPED.has(type) && !slot.isRepeated)) return undefined
+  return isBinary ? (value.length === 1 ? String(value[0] !== 0) : undefined) : read(textOf(value))
 }
 
 /** Returns the text of a timestamp or interval. A parameter must be in text format, and certainly have one of these types. */
@@ -147,7 +165,7 @@ function timeValue(slot: Slot, literals: AnalyzedText['literals'], parameters: r
  * them into their conditions. With `fromNow`, the values are intervals relative to `now()`.
  */
 export function comparedValues(
-  { slots, type, fromNow }: Comparison,
+  { slots, type, fromNow }: Pick<Comparison, 'slots' | 'type' | 'fromNow'>,
   literals: AnalyzedText['literals'],
   parameters: readonly Bound[],
 ): string[] | undefined {
@@ -155,14 +173,19 @@ export function comparedValues(
     ('literal' in slot ? literals[slot.literal] : parameters[slot.parameter - 1]?.value)?.length ?? 0
   if (slots.reduce((sum, slot) => sum + sizeOf(slot), 0) > COMPARED_BYTES_MAX) return undefined
   const values = slots
-    .flatMap((slot) =>
-      type === 'timestamptz' ? timeValue(slot, literals, parameters) : slotValues(slot, type, literals, parameters),
-    )
+    .flatMap((slot) => {
+      if (type === 'boolean') return booleanValue(slot, literals, parameters)
+      return type === 'timestamptz'
+        ? timeValue(slot, literals, parameters)
+        : slotValues(slot, type, literals, parameters)
+    })
     .filter((value) => value !== null)
   const isCertain = (value: Value): value is string =>
     typeof value === 'string' &&
     !value.includes('\0') &&
-    (type === 'timestamptz' ? fromNow !== undefined || EXACT_TIME.test(value) : type === 'text' || isValue(type, value))
+    (type === 'timestamptz'
+      ? fromNow !== undefined || EXACT_TIME.test(value)
+      : type === 'text' || type === 'boolean' || isKey(type, value))
   return values.every(isCertain) ? values : undefined
 }
 
@@ -174,6 +197,29 @@ function isValue(type: KeyType, text: string): boolean {
   } catch {
     return false
   }
+}
+
+/** Whether the text is a valid value of a column of this type. Unlike a tenant id, that can be negative. */
+const isKey = (type: KeyType, text: string): boolean => isValue(type, type === 'bigint' ? text.replace(/^-/, '') : text)
+
+/**
+ * Returns the end of a look-up for each combination of values in the further columns of a composite key, or undefined if a value
+ * is uncertain, or if there are too many.
+ */
+function restOfKey(
+  { key }: Pin,
+  literals: AnalyzedText['literals'],
+  parameters: readonly Bound[],
+): string[] | undefined {
+  let ends = ['']
+  for (const { sql, slots, type } of key?.rest ?? []) {
+    const given = comparedValues({ slots, type }, literals, parameters)
+    if (given === undefined || !given.every((value) => isKey(type, value))) return undefined
+    const values = [...new Set(given)]
+    if (ends.length * values.length > COMBINATIONS_MAX) return undefined
+    ends = ends.flatMap((end) => values.map((value) => `${end}${sql}${quoteText(value)}::${type}`))
+  }
+  return ends
 }
 
 /**
@@ -207,7 +253,7 @@ export function namedBy(
   const [tenants, lookUps] = [new Set<string>(), new Set<string>()]
   let bytes = 0
   for (const pin of analysis.pins) {
-    const { slots, type, key, isInserted } = pin
+    const { slots, type, key, isInserted, isOptional } = pin
     if (pin.setting !== undefined) {
       for (const sql of settingQueries(pin, literals)) {
         const value = settings?.get(sql)
@@ -218,20 +264,23 @@ export function namedBy(
       }
       continue
     }
+    const ends = key?.rest === undefined ? undefined : restOfKey(pin, literals, parameters)
+    if (key?.rest !== undefined && ends === undefined) return undefined
     for (const slot of slots) {
       const literal = 'literal' in slot ? literals[slot.literal] : undefined
       bytes += ('parameter' in slot ? parameters[slot.parameter - 1]?.value : literal)?.length ?? 0
       if (bytes > (slot.isArray ? LIMITS.arrayBytes : LIMITS.bytes)) return undefined
       for (const value of slotValues(slot, type, literals, parameters)) {
-        // A comparison with NULL matches no row, and so adds no tenant. An inserted NULL makes the execution open, below.
-        if (value === null && !isInserted) continue
+        // A comparison with NULL matches no row, and so adds no tenant. An inserted NULL makes the execution open, below,
+        // unless the row is then global, or gets its tenant from another pin.
+        if (value === null && (!isInserted || isOptional === true)) continue
         if (key === undefined && typeof value === 'string' && tenants.has(value)) continue
-        if (typeof value !== 'string' || !isValue(type, value)) return undefined
+        if (typeof value !== 'string' || !(key ? isKey : isValue)(type, value)) return undefined
         // `key` is set if the value is a unique key. `key.sql` is its look-up up to the value, and `ofValue` is `upper` or
         // `lower` if the statement applies that to the value.
         if (key === undefined) tenants.add(value)
         else if (key.ofValue) lookUps.add(`${key.sql}pg_catalog.${key.ofValue}(${quoteText(value)}::${type})`)
-        else lookUps.add(`${key.sql}${quoteText(value)}::${type}`)
+        else for (const end of ends ?? ['']) lookUps.add(`${key.sql}${quoteText(value)}::${type}${end}`)
         if (tenants.size + lookUps.size > LIMITS.values) return undefined
       }
     }

@@ -22,7 +22,7 @@ import { Conditions } from './conditions.ts'
 import type { Bindings } from './conditions.ts'
 import type { Effects, HookWalker } from './effects.ts'
 import type { Findings } from './findings.ts'
-import { isNull, isStar, itemsOf, selectOf, targetsOf } from './nodes.ts'
+import { isNull, isStar, itemsOf, selectOf, targetsOf, withoutCasts } from './nodes.ts'
 import { bodyOf, queryOf } from './routine-body.ts'
 import type { Query } from './routine-body.ts'
 import {
@@ -440,12 +440,18 @@ export class Walk {
     const isLeftOut = (name: string): boolean =>
       select === undefined || !names.includes(name) || valuesOf(name).every((each) => each && 'SetToDefault' in each)
     const { insert, arbiters } = conflictsOf(statement, table, isLeftOut)
-    const tenant = table.stored.followsParent ? undefined : table.columns.get(table.tenant ?? '')
+    const tenant =
+      table.stored.followsParent || table.via.length > 0 ? undefined : table.columns.get(table.tenant ?? '')
     // A sign-up leaves the tenant column to its default, which is a new id or NULL. A row with NULL is a global row.
     const isDefault = tenant !== undefined && (tenant.hasGeneratedId || !tenant.notNull) && isLeftOut(tenant.name)
-    const isSignUp = isDefault || (tenant?.notNull === false && valuesOf(tenant.name).every(isNull))
+    const isEmpty = (value: Node | undefined): boolean =>
+      isNull(withoutCasts(value)) || (value !== undefined && 'SetToDefault' in value)
+    const isGiven = (name: string): boolean => !isLeftOut(name) && !valuesOf(name).every(isEmpty)
+    const tenantSources = insert === 'plain' ? givenParents(table, isGiven) : undefined
+    const isSignUp =
+      isDefault || (tenant?.notNull === false && valuesOf(tenant.name).every(isNull)) || tenantSources?.length === 0
     const isOneRow = select?.valuesLists?.length === 1 && this.#source.query === undefined
-    const use: Use = { table, insert, arbiters, isSignUp: isSignUp && insert === 'plain', isOneRow }
+    const use: Use = { table, insert, arbiters, isSignUp: isSignUp && insert === 'plain', tenantSources, isOneRow }
     this.#access(table, 'insert')
     if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
     // DO NOTHING skips a row that the copy still has, although its owner may have deleted it.
@@ -457,7 +463,7 @@ export class Walk {
       isAligned || rest.override === 'OVERRIDING_USER_VALUE' ? NO_OUTPUTS : this.#conditions.outputsOf(selectStmt)
     for (const name of notNullFirst(table)) {
       spend(rows.length * SMALL_STEP)
-      const items = valuesOf(name)
+      const items = valuesOf(name).filter((each) => !(tenantSources?.includes(name) === true && isEmpty(each)))
       if (items.every((each) => each !== undefined))
         this.#conditions.equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, scope)
       else if (names.includes(name))
@@ -581,6 +587,19 @@ export class Walk {
 /** Returns the column that each value of an INSERT goes to, or undefined where it fills only a part of one. */
 const insertedColumns = (list: readonly Node[] | undefined, table: Table): (string | undefined)[] =>
   list ? targetsOf(list).map(({ name, indirection }) => (indirection ? undefined : name)) : [...table.columns.keys()]
+
+/**
+ * Returns the `via` columns to which an INSERT into a child table gives values. Returns undefined if a single column decides the
+ * tenant of its rows, or a parent cannot be looked up.
+ */
+function givenParents(table: Table, isGiven: (column: string) => boolean): string[] | undefined {
+  const { via, tenant = '', columns, parents, optionalParents } = table
+  const isRequired = (name: string): boolean => columns.get(name)?.notNull === true
+  if (via.length === 0 || isRequired(tenant) || (columns.has(tenant) && isGiven(tenant))) return undefined
+  return via.every((name) => (parents.has(name) ? !isRequired(name) : optionalParents.has(name)))
+    ? via.filter(isGiven)
+    : undefined
+}
 
 /** Orders the columns for an INSERT. The first one that names a tenant counts, and NULL names none. */
 const notNullFirst = ({ stored }: Table): string[] =>

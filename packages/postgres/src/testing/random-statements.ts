@@ -40,6 +40,8 @@ export function randomStatement(random: SeededRandom, isWrite = false): string {
       () => `${u}.${pick(['x = 1', 'id = 3', 'p = 3', 'id is null'])}`,
       () => `${u}.${pick(['id < 3', 'x <> 1', 'x is null', 'p is not null', 't is null'])}`,
       () => `(${atom(names, 0)} or ${atom(names, 0)})`,
+      () => `${u}.t = ${w}.t and (${atom([u], 0)} or ${atom([w], 0)})`,
+      () => `${u}.p = ${w}.id and ${u}.${pick(['t = 1', 'id = 3'])}`,
       () => `(${u}.t = 1 and ${atom(names, 0)} or ${pick([`${u}.id = 3`, `${w}.t = 1`, `${u}.t = 2`, '1=0', '1=1'])})`,
       () =>
         pick([`${u}.t::bigint = (1)`, `${u}.t::bool::int = 1`, '1 = 0', '0=0', 'false', 'true', `${u}.x in (null)`]),
