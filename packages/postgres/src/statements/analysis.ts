@@ -12,6 +12,7 @@ import type { Pin } from './pins.ts'
 import { shadowedSql } from './place.ts'
 import { probePlanOf } from './probe-plan.ts'
 import type { ProbePlan } from './probe-plan.ts'
+import { queueTenantOf } from './queue.ts'
 import { replayPrefixOf } from './replay-prefix.ts'
 import { insertsGlobalRow, isRepeatable } from './results.ts'
 import type { Shaped } from './shape.ts'
@@ -112,6 +113,8 @@ export interface StatementAnalysis extends Confinement {
   readonly callsOwns?: boolean
   /** If the statement's values name no tenant: its conditions, from which the proxy builds queries (probes) that find them. */
   readonly probePlan?: ProbePlan | undefined
+  /** The tenant column of the table from which the statement takes rows by SKIP LOCKED, if those confine it. See `queue.ts`. */
+  readonly queueTenant?: string | undefined
   /** The tenant column of the target table, if the statement is a COPY FROM STDIN to which the proxy can add a WHERE clause. */
   readonly copyTenant?: string | undefined
   /** The names of the local (unreplicated) tables that the statement uses, in lower case and without schema. */
@@ -362,6 +365,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
     insertsOneRow: doubt === undefined && found.uses.size === 1 && found.uses.keys().every(({ isOneRow }) => isOneRow),
     // Probes run before the text, so they would miss what an earlier statement of it writes.
     probePlan: isLoose && isSingle && (doubt ?? unproven) === undefined ? probePlanOf(found) : undefined,
+    queueTenant: confinement.reach === 'open' && (doubt ?? unproven) === undefined ? queueTenantOf(found) : undefined,
     copyTenant: doubt === undefined ? copyTenantOf(statements, [...found.uses.keys()]) : undefined,
     keepsSession: keepsSession(effects) && found.unknownTables.size === 0 && keepsSession(implicitEffectsOf(catalog)),
     insertsGlobalRow: confinement.reach === 'none' && insertsGlobalRow(statements, effects),

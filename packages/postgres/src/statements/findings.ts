@@ -43,6 +43,8 @@ export class Findings {
   readonly uses = new Map<Use, string | undefined>()
   /** The uses that need the owner of their rows, such as the target of an UPDATE. */
   readonly targets = new Set<Use>()
+  /** The uses from which the statement's own text takes rows by SKIP LOCKED. */
+  readonly polledUses: Use[] = []
   readonly conditions: Condition[] = []
   readonly disjunctions: Disjunction[] = []
   /** The uses for whose rows an outer join that has been walked can put NULLs. */

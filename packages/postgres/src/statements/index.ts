@@ -44,3 +44,5 @@ export { sqlTokens } from './tokens.ts'
 export type { SqlToken } from './tokens.ts'
 /** @internal */
 export { replayPrefixOf } from './replay-prefix.ts'
+/** @internal */
+export { withOwnedRows } from './queue.ts'

@@ -23,6 +23,7 @@ import type { Bindings } from './conditions.ts'
 import type { Effects, HookWalker } from './effects.ts'
 import type { Findings } from './findings.ts'
 import { isNull, isStar, itemsOf, selectOf, targetsOf, withoutCasts } from './nodes.ts'
+import { polledTableOf } from './queue.ts'
 import { bodyOf, queryOf } from './routine-body.ts'
 import type { Query } from './routine-body.ts'
 import {
@@ -370,6 +371,10 @@ export class Walk {
     const hasOwnColumns = larg !== undefined || rest.valuesLists !== undefined
     const scope = this.#fromAll(fromClause, { ...start, items: hasOwnColumns ? [unknownItem(undefined)] : [] }, locking)
     this.#conditions.scopes.set(select, scope)
+    // A view has the uses of its own query, which come with a cause.
+    if (polledTableOf(select) !== undefined && this.#source.cause === undefined)
+      for (const use of scope.items.flatMap(({ uses }) => uses))
+        if (this.#found.targets.has(use) && this.#found.uses.get(use) === undefined) this.#found.polledUses.push(use)
     this.#filter(rest, scope)
   }
 
