@@ -1,4 +1,4 @@
-# As meridian postgres inspect writes it, with the tenant users.
+# As `meridian postgres inspect --tenant users` writes it.
 keyspace: miniflux
 column: user_id
 tables:
@@ -10,7 +10,12 @@ tables:
   - { name: feed_icons, via: feed_id }
   - feeds
   - integrations
+  - { name: users, column: id }
   - webauthn_credentials
-global: [icons, users, web_sessions]
-local: [acme_cache]
-shared: [schema_version]
+global:
+  - web_sessions
+  - icons
+local:
+  - acme_cache
+shared:
+  - schema_version

@@ -35,14 +35,21 @@ export class Browser {
     return this.request(path, { method: 'POST', body })
   }
 
-  /** Opens a page, and posts its last form that has the first of these fields. The other fields keep their defaults. */
-  async submit(path: string, fields: Fields = {}): Promise<Answer> {
-    const page = await this.get(path)
+  /**
+   * Posts the last form of a page that has the first of these fields. The other fields keep their defaults.
+   *
+   * @param at a page, or the path of one
+   */
+  async submit(at: string | Answer, fields: Fields = {}): Promise<Answer> {
+    const page = typeof at === 'string' ? await this.get(at) : at
     const [first] = Object.keys(fields)
+    const hasField = (html: string): boolean =>
+      html.match(/<\w[^>]*>/g)?.some((tag) => attribute(tag, 'name') === first) === true
     const form = page.text
-      .match(/<form\b[^>]*method="post".*?<\/form>/gis)
-      ?.findLast((each) => first === undefined || each.includes(`name="${first}"`))
-    if (form === undefined) throw new Error(`${page.path} has no form with the field ${first}`)
+      .match(/<form\b[^>]*method=["']?post.*?<\/form>/gis)
+      ?.findLast((each) => first === undefined || hasField(each))
+    if (form === undefined)
+      throw new Error(`${page.path} has no form with the field ${first}: ${textOf(page.text).slice(-700)}`)
     const action = attribute(/<form\b[^>]*>/i.exec(form)?.[0] ?? '', 'action')
     return this.post(this.#resolve(action ?? '', page.path), { ...defaultsOf(form), ...fields })
   }
@@ -57,7 +64,10 @@ export class Browser {
     return (text === '' ? undefined : JSON.parse(text)) as T
   }
 
-  async request(path: string, init: Omit<RequestInit, 'headers'> & { headers?: Record<string, string> } = {}): Promise<Answer> {
+  async request(
+    path: string,
+    init: Omit<RequestInit, 'headers'> & { headers?: Record<string, string> } = {},
+  ): Promise<Answer> {
     const cookie = Array.from(this.#cookies, (pair) => pair.join('=')).join('; ')
     const response = await fetch(`http://127.0.0.1:${this.#port}${path}`, {
       ...init,
@@ -102,7 +112,7 @@ function defaultsOf(form: string): Fields {
     /(<(input|select|textarea)\b[^>]*>)(?:(?<!<input\b[^>]*>)(.*?)<\/\2>)?/gs,
   )) {
     const name = attribute(tag, 'name')
-    if (name === undefined || /\sdisabled\b/.test(tag)) continue
+    if (name === undefined || /[\s"]disabled\b/.test(tag)) continue
     const values =
       kind === 'input' ? inputValues(tag) : kind === 'select' ? chosen(tag, inner) : [unescaped(inner.trim())]
     fields[name] = [...(fields[name] ?? []), ...values]
@@ -112,19 +122,20 @@ function defaultsOf(form: string): Fields {
 
 function inputValues(tag: string): string[] {
   const [type = 'text', value] = [attribute(tag, 'type'), attribute(tag, 'value')]
-  if (type === 'checkbox' || type === 'radio') return /\schecked\b/.test(tag) ? [value ?? 'on'] : []
+  if (type === 'checkbox' || type === 'radio') return /[\s"]checked\b/.test(tag) ? [value ?? 'on'] : []
   return type === 'submit' || type === 'file' ? [] : [value ?? '']
 }
 
 function chosen(select: string, inner: string): string[] {
   const options = inner.match(/<option\b[^>]*>/g) ?? []
-  const selected = options.filter((option) => /\sselected\b/.test(option))
-  const sent = selected.length > 0 || /\smultiple\b/.test(select) ? selected : options.slice(0, 1)
+  const selected = options.filter((option) => /[\s"]selected\b/.test(option))
+  const sent = selected.length > 0 || /[\s"]multiple\b/.test(select) ? selected : options.slice(0, 1)
   return sent.map((option) => attribute(option, 'value') ?? '')
 }
 
 function attribute(tag: string, name: string): string | undefined {
-  const value = new RegExp(`\\s${name}="([^"]*)"`).exec(tag)?.[1]
+  const match = new RegExp(`[\\s"']${name}=(?:"([^"]*)"|'([^']*)'|([^\\s>]*))`).exec(tag)
+  const value = match?.[1] ?? match?.[2] ?? match?.[3]
   return value === undefined ? undefined : unescaped(value)
 }
 

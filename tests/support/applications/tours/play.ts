@@ -9,10 +9,13 @@ import type { Instance } from './instance.ts'
 import { readTables, TourLab, withoutDirectory } from './tour-lab.ts'
 import type { Region } from './tour-lab.ts'
 import { SITUATIONS, TENANTS } from './tour.ts'
-import type { Situation, Step, Tenant, Tour, Visit } from './tour.ts'
+import type { Situation, Tenant, Tour, Visit } from './tour.ts'
 
 /** The limit of a test that plays a tour, which may first have to build the application. */
 export const TOUR_MS_MAX = 3_600_000
+
+/** `MERIDIAN_SITUATIONS='restricted,cut off'` shortens a run. */
+const PLAYED: readonly string[] = process.env['MERIDIAN_SITUATIONS']?.split(',') ?? SITUATIONS
 
 const REGION_OF = { america: 'us-east', europe: 'eu-west' } as const satisfies Record<Tenant, Region>
 
@@ -67,6 +70,7 @@ export async function playInRegions(tour: Tour, { directory }: { directory: bool
   const lab = await TourLab.start(stack, plain.source, directory ? tables : withoutDirectory(tables))
   const { path: folder } = stack.use(await tempDir('meridian-tour-'))
   const users = new Map<Tenant, User>()
+  say('the lab runs')
   for (const { user } of seeded) {
     const site = await startInstance(stack, tour, lab.proxy(REGION_OF[user.tenant]), folder)
     users.set(user.tenant, { ...user, site, browser: user.browser.at(site.port) })
@@ -74,16 +78,18 @@ export async function playInRegions(tour: Tour, { directory }: { directory: bool
 
   const counts: string[] = []
   for (const [at, situation] of SITUATIONS.entries()) {
+    if (!SITUATIONS.slice(at).some((later) => PLAYED.includes(later))) break
     await enter(lab, situation, seeded)
+    if (!PLAYED.includes(situation)) continue
     const outcomes: Outcome[] = []
     for (const { user: oracle } of seeded) {
       if (situation === 'cut off' && oracle.tenant === 'europe') continue
       const user = users.get(oracle.tenant) ?? expect.unreachable()
-      const visits = [visitOf(user, at + 1), visitOf(oracle, at + 1)] as const
-      for (const step of tour.steps) outcomes.push(await compare(lab, step, user.site, ...visits))
+      outcomes.push(...(await playRound(lab, tour, user, oracle, at + 1)))
     }
     counts.push(`${situation}: ${countsOf(outcomes)}`)
     say(`${tour.name}, ${counts.at(-1)}`)
+    if (situation !== 'cut off') say(await lab.command(['tax', 'statements', lab.keyspace], 'any'))
 
     const named = (result: Outcome['result']): string[] =>
       outcomes.flatMap((outcome) => (outcome.result === result ? outcome.name : []))
@@ -121,29 +127,37 @@ async function enter(lab: TourLab, situation: Situation, seeded: readonly Seeded
   say(`${args.join(' ')} --dry-run\n${await lab.command([...args, '--dry-run'], 'any')}`)
   await lab.command([...args, '--force'])
   await waitFor('the tenant is served', () => lab.reaches(REGION_OF[tenant], key), { timeoutMs: 120_000 })
+  if (situation !== 'moved') return
+  const crossed = await lab.crossings('us-east', () => lab.reaches('us-east', key))
+  expect(crossed, 'a lock of a European row counts as a crossing').not.toEqual([])
 }
 
-/** The oracle skips a step that has failed, so that both databases keep the same rows. */
-async function compare(lab: TourLab, step: Step, site: Instance, visit: Visit, oracle: Visit): Promise<Outcome> {
-  const name = `${visit.tenant}: ${step.name}`
-  let played: { answer: unknown } | { error: unknown } = { error: 'it was not played' }
-  const play = async (): Promise<void> => {
-    played = await explained(site, () => step.play(visit)).then(
-      (answer) => ({ answer }),
-      (error: unknown) => ({ error }),
-    )
+/** The oracle follows behind. It skips the steps that have failed, so that both databases keep the same rows. */
+async function playRound(lab: TourLab, tour: Tour, user: User, oracle: User, round: number): Promise<Outcome[]> {
+  const [visit, oracleVisit] = [visitOf(user, round), visitOf(oracle, round)]
+  const outcomes: Promise<Outcome>[] = []
+  for (const step of tour.steps) {
+    const name = `${user.tenant}: ${step.name}`
+    let answer: { value: unknown } | undefined
+    const play = (): Promise<void> =>
+      explained(user.site, () => step.play(visit)).then(
+        (value) => void (answer = { value }),
+        (error: unknown) => say(`${name} fails: ${messageOf(error)}`),
+      )
+    const isCounted = step.isPage === true && user.tenant === 'america'
+    const counted = isCounted ? { crossings: await lab.crossings('us-east', play) } : (await play(), {})
+    for (const statement of new Set(counted.crossings)) say(`${name} crosses: ${statement}`)
+
+    const judge = async (): Promise<Outcome['result']> => {
+      if (answer === undefined) return 'fails'
+      const expected = await step.play(oracleVisit).catch((error: unknown) => `an error: ${messageOf(error)}`)
+      if (isDeepStrictEqual(answer.value, expected)) return 'works'
+      say(`${name} is wrong: ${JSON.stringify(answer.value)}\n  plain PostgreSQL: ${JSON.stringify(expected)}`)
+      return 'is wrong'
+    }
+    outcomes.push(Promise.resolve(outcomes.at(-1)).then(async () => ({ name, result: await judge(), ...counted })))
   }
-  const isCounted = step.isPage === true && visit.tenant === 'america'
-  const counted = isCounted ? { crossings: await lab.crossings('us-east', play) } : (await play(), {})
-  for (const statement of new Set(counted.crossings)) say(`${name} crosses: ${statement}`)
-  if (!('answer' in played)) {
-    say(`${name} fails: ${messageOf(played.error)}`)
-    return { name, result: 'fails', ...counted }
-  }
-  const expected = await step.play(oracle).catch((error: unknown) => `an error: ${messageOf(error)}`)
-  if (isDeepStrictEqual(played.answer, expected)) return { name, result: 'works', ...counted }
-  say(`${name} is wrong: ${JSON.stringify(played.answer)}\n  plain PostgreSQL: ${JSON.stringify(expected)}`)
-  return { name, result: 'is wrong', ...counted }
+  return Promise.all(outcomes)
 }
 
 function countsOf(outcomes: readonly Outcome[]): string {
