@@ -4,6 +4,8 @@ import { startPostgres } from '@meridian/postgres/testing'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { createSecret } from '../../../packages/postgres/src/mixed/requests.ts'
+import { installSteps } from '../../../packages/postgres/src/setup/install/install.ts'
+import { runSteps } from '../../../packages/postgres/src/setup/install/steps.ts'
 import { outcome, write } from '../../../packages/postgres/src/testing/fenced-notes.ts'
 import {
   previousRelease,
@@ -128,6 +130,54 @@ it.skipIf(skipped)(`an upgrade from 0.7.0 with global tables equals a new instal
   await previous.freezeShard(agent, SHARD.id)
   expect(await write(app, 1)).toBe('RANGE_FROZEN')
 })
+
+it.skipIf(skipped)(
+  `an upgrade from 0.7.0 prepares child tables for global rows and further parents${skipped}`,
+  async () => {
+    const previous = await packageOf(RELEASE_0_7)
+    await using server = await startPostgres()
+    const schema = `create table carts (tenant bigint, id int unique, primary key (tenant, id)); create table bills (like carts including all);
+    create table addresses (id int primary key, cart int references carts (id), bill int references bills (id));
+    insert into carts values (1, 1); insert into bills values (2, 2)`
+    const fileWith = (via: unknown): present.Tables =>
+      present.tablesFile.parse({
+        keyspace: 'shop',
+        column: 'tenant',
+        tables: ['carts', 'bills', { name: 'addresses', via }],
+      })
+    const [database, fresh] = [
+      await server.createDatabase('shop', schema),
+      await server.createDatabase('fresh', schema),
+    ]
+    const [agent, freshAgent, app] = [await database.connect(), await fresh.connect(), await database.session()]
+    await previous.install(agent, fileWith('cart'), { keyType: 'bigint' })
+    await previous.openShard(agent, SHARD, HOUR)
+    const { databases } = await present.check([agent])
+    expect(databases[0]?.findings.map(({ code }) => code)).toContain('further-parent')
+
+    // The application writes between any two steps.
+    let id = 0
+    const insert = (cart: number | null, bill: number | null): Promise<string | undefined> =>
+      present.value(app, 'insert into addresses values ($1, $2, $3) returning tenant::text', [++id, cart, bill])
+    for (const step of await installSteps(agent, fileWith('cart'), { keyType: 'bigint' })) {
+      await runSteps(agent, [step])
+      expect(await insert(1, null), step.title).toBe('1')
+      await app.query('update carts set tenant = 3; update carts set tenant = 1')
+    }
+    await present.install(freshAgent, fileWith('cart'), { keyType: 'bigint' })
+    await createSecret(agent)
+    const installed = async (db) =>
+      (await present.value(db, INSTALLED)).map((sql) => sql.replaceAll(/\b\d{5}\b/g, 'OID')).toSorted()
+    // The compiled lookup of a parent has a digest that depends on the OIDs.
+    const isSpecific = (sql: string): boolean => sql.includes('FUNCTION meridian.follow_parent_1()\n')
+    expect((await installed(agent)).filter((sql) => !isSpecific(sql))).toEqual(
+      (await installed(freshAgent)).filter((sql) => !isSpecific(sql)),
+    )
+
+    await present.install(agent, fileWith(['cart', 'bill']), { keyType: 'bigint' })
+    expect([await insert(null, 2), await insert(null, null)]).toEqual(['2', undefined])
+  },
+)
 
 it.skipIf(skipped).each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
   `an upgrade from %s gives tables the cheap triggers of a new installation${skipped}`,

@@ -83,7 +83,9 @@ function linkStep(table: Sharded, via: Via, hasOwnFunction: boolean): Step {
   from pg_attribute t join pg_attribute v using (attrelid)
   where attrelid = ${quoteText(name)}::regclass and t.attname = ${quoteText(tenant.name)} and v.attname = ${quoteText(column)};`,
   )
-  const record = `delete from meridian.child_table where relation = ${quoteText(name)}::regclass;
+  // Proxies read the parents again when the table's row of `meridian.listed_table` has a new version.
+  const record = `update meridian.listed_table set relation = relation where relation = ${quoteText(name)}::regclass;
+delete from meridian.child_table where relation = ${quoteText(name)}::regclass;
 ${records.join('\n')}
 ${compileChildSql(table)};`
   return {
