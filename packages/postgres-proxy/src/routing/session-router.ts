@@ -120,6 +120,7 @@ export class SessionRouter implements RouterView {
     // to move to its tenant's database, where it calls `admit` again before it sends the statement.
     if (!isPlaced) return RUN
     const { admission, analyzed, checksRows } = (this.#admitted = admit(this, statement, this.#waiting))
+    this.#counter.routed(this.#admitted)
     // `checksRows` means that the route depends on the statement's rows, which it does not in a database that owns all tenants.
     // Only then must the open cursors be checked: a changed setting may make them search for a tenant of another database.
     if (admission.kind !== 'run' || analyzed === undefined || checksRows !== true) return admission
@@ -167,6 +168,7 @@ export class SessionRouter implements RouterView {
       // Count a statement that runs here only because the checks of reads are switched off.
       if (admitted?.route?.isUnchecked === true) session.destinations.copyAt(session.server.address)?.countUnchecked()
     }
+    if (!isRepetition) this.#counter.sent(session, isRefused)
     // Collect statistics for the dry run of a move. They leave out repetitions, and sessions that deal only with their own
     // database's rows (`meridian.rows = owned`). `regional` lists what the session need not share with other regions, such as
     // locks.
@@ -192,6 +194,7 @@ export class SessionRouter implements RouterView {
       recorder.mayHideWrite ||=
         RUNS_STATEMENTS.has(detail) || (this.#transaction.mayHaveWritten && detail.startsWith('SELECT'))
     if (type !== SERVER.ready || !exchange.isAnswered) return
+    this.#counter.answered()
     this.#writing = []
     // No statement is running any more, so the database may delete replicated rows without spoiling a result.
     transaction.permit?.reads(undefined)

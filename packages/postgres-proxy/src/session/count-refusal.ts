@@ -5,6 +5,7 @@
 
 import { shownText } from '@meridian/postgres/forecast'
 import { REFUSALS } from '@meridian/postgres/routing'
+import type { RefusalText } from '@meridian/postgres/routing'
 import { replayPrefixOf } from '@meridian/postgres/statements'
 import { cutText } from '@meridian/topology'
 import type { Statement } from '../sql/statements.ts'
@@ -14,13 +15,13 @@ import type { SessionContext } from './context.ts'
 
 /** The codes of Meridian's errors that no retry resolves. */
 const PERMANENT: ReadonlySet<string> = new Set([SQLSTATE.notSupported, SQLSTATE.limitExceeded, SQLSTATE.inTransaction])
+const TEXTS: Readonly<Partial<Record<string, RefusalText>>> = REFUSALS
 const PREFIX = 'meridian: '
 const CAUSE_CHARS_MAX = 300
 
 /** Returns the message of an error without the names of tenants. Those are values of rows, which may have to stay in their region. */
 function causeOf({ code, message, reason }: SqlError): string {
-  const texts: Readonly<Partial<Record<string, { code: string; withoutTenants?: string }>>> = REFUSALS
-  const text = texts[reason ?? '']
+  const text = TEXTS[reason ?? '']
   // `reason` is the error's name in `REFUSALS`, the table of Meridian's error texts. A database with an older version of
   // Meridian's functions sends none, and its message may name tenants. An entry has `withoutTenants` if its usual text names
   // some.
@@ -29,22 +30,29 @@ function causeOf({ code, message, reason }: SqlError): string {
   return text?.withoutTenants ?? message.slice(PREFIX.length)
 }
 
-/** Counts an error for `meridian status`, if it is a permanent refusal by the proxy or the fence. */
+/**
+ * Counts an error for `meridian status`, if it is a permanent refusal by the proxy or the fence. `meridian tax statements` lists
+ * these too, and those that last as long as an outage.
+ */
 export function countRefusal(
   { destinations: { catalog }, server }: SessionContext,
   error: SqlError,
   statement: Statement | undefined,
 ): void {
-  const { code, message } = error
-  if (!PERMANENT.has(code) || !message.startsWith(PREFIX)) return
+  const { code, message, reason = code } = error
+  const ofOutage = code === '57P03' ? TEXTS[reason] : undefined
+  if (!(PERMANENT.has(code) || ofOutage) || !message.startsWith(PREFIX)) return
   // A statement that exceeds a limit of size or complexity has been replaced by one that fails, so its text is not known.
   const analyzed = statement && code !== SQLSTATE.limitExceeded ? catalog.analyze(statement, server) : undefined
+  const cause = cutText(ofOutage?.when.replaceAll('`', '') ?? causeOf(error), CAUSE_CHARS_MAX)
+  catalog.seen.cross(analyzed?.analysis, { outcome: 'refused', reason, why: cause })
+  if (ofOutage !== undefined) return
   // The shape is the text without its literals. Its prefix, if any, is a SET LOCAL that the proxy itself has added.
   const { shape = '' } = analyzed?.analysis ?? {}
   // `seen` has the statistics of all sessions of this proxy.
   catalog.seen.refused.note({
     text: shownText(shape.slice(replayPrefixOf(shape).length)),
     sqlstate: code,
-    cause: cutText(causeOf(error), CAUSE_CHARS_MAX),
+    cause,
   })
 }

@@ -212,6 +212,7 @@ export class SharedCatalog {
         const analyzer = (this.#analyzer = new Analyzer(parseCatalog(json)))
         // An unchanged text keeps its old string, so that comparisons with it stay cheap.
         if (json !== this.json) this.json = json
+        this.seen.useCatalog(this.json)
         this.#fingerprint = { text, atMs }
         this.#known = new AnalysisCache()
         for (const sql of this.#waiting.splice(0)) {
