@@ -199,6 +199,7 @@ function factsOf(
       // Whether this is the database in which the proxy runs sessions without a tenant.
       isReading: database === 'own' && placement.isOutsideRegion !== true,
       isCatalogFresh: true,
+      isCatalogOlderThanPause: false,
       hasPolled: true,
       hasLatest: true,
       isOlderThanLock: false,

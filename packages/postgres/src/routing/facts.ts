@@ -122,6 +122,8 @@ interface DatabaseFacts {
    * date.
    */
   readonly isCatalogFresh: boolean
+  /** The database has been paused, as for a migration, and the catalog has not been compared with the schema since. */
+  readonly isCatalogOlderThanPause: boolean
   /** The last poll was sent after the statement had arrived. */
   readonly hasPolled: boolean
   /** The copy has every commit from before the statement arrived, and not only those older than `meridian.max_age`. */

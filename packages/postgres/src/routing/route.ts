@@ -110,8 +110,10 @@ function canTrustCatalog(analysis: StatementAnalysis, narrowed: StatementAnalysi
   const { database, statement, transaction } = facts
   if (database.state === undefined) return false
   // The proxy loads the catalog from the reading database, in which it runs sessions without a tenant, and `isCatalogFresh`
-  // compares it with that database alone. So a statement in another database does not wait for it.
-  if (database.isCatalogFresh || !database.isReading || !areChecksOn(facts)) return true
+  // compares it with that database alone. So a statement in another database does not wait for it. The exception is a pause of
+  // that database, in which a global table may have become a tenant table, and so lost the rows of other owners.
+  if (!areChecksOn(facts)) return true
+  if (!database.isCatalogOlderThanPause && (database.isCatalogFresh || !database.isReading)) return true
   // A command such as BEGIN or SET need not wait. `isAtomic` would mean a single query or data change.
   if (!statement.isAtomic && analysis.reach === 'none') return true
   // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks rows. That is

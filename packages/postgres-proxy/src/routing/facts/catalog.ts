@@ -67,6 +67,8 @@ export class SharedCatalog {
   json: string | undefined
   /** When a session last created, altered or dropped a function, which may have made the catalog outdated. */
   doubtedAtMs = -Infinity
+  /** When the catalog is last known to have matched the database. */
+  matchedAtMs = -Infinity
   #analyzer: Analyzer | undefined
   #fingerprint: CatalogFingerprint | undefined
   #known = new AnalysisCache()
@@ -96,6 +98,8 @@ export class SharedCatalog {
     // A different fingerprint shows a change of the schema only if it was read after the catalog. An unknown one shows nothing:
     // it is no reason for a load, and no proof that the catalog is fresh.
     const own = this.#fingerprint
+    if (fingerprint !== undefined && fingerprint.text === own?.text)
+      this.matchedAtMs = Math.max(this.matchedAtMs, fingerprint.atMs)
     if (
       own !== undefined &&
       (fingerprint === undefined || fingerprint.text === own.text || fingerprint.atMs <= own.atMs)
@@ -214,6 +218,7 @@ export class SharedCatalog {
         if (json !== this.json) this.json = json
         this.seen.useCatalog(this.json)
         this.#fingerprint = { text, atMs }
+        this.matchedAtMs = atMs
         this.#known = new AnalysisCache()
         for (const sql of this.#waiting.splice(0)) {
           const analyzed = analyzer.analyzeBriefly(decoded(sql))

@@ -157,6 +157,8 @@ export class CopyWatch {
   era: Era = { untilMs: -Infinity, isOver: false }
   /** Whether the last poll found that commits wait for another region. */
   isSynchronous = false
+  /** When a poll last found the database paused, as for a migration. */
+  pausedAtMs = -Infinity
   readonly visibleCommits: VisibleCommits
   readonly #ask: Ask
   readonly #listeners = new Set<() => void>()
@@ -220,9 +222,10 @@ export class CopyWatch {
     this.#unchecked++
   }
 
-  /** Forgets the fingerprint, because the schema may be changing. */
+  /** Forgets the fingerprint, because the schema may be changing in a pause. */
   forgetFingerprint(): void {
     this.#fingerprint = undefined
+    this.pausedAtMs = systemClock.nowMs()
   }
 
   /** Notes that some tenants are about to leave the database, so `ownsAll` needs a new poll. */

@@ -138,6 +138,7 @@ function wouldReplayAtHome(session: RoutedSession): boolean {
 function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, nowMs: number): Facts['database'] {
   const [{ session, transaction }, { view, analyzed, checksRows }] = [router, subject]
   const { destinations, server, tenancy } = session
+  const pausedAtMs = destinations.copyAt(server.address)?.pausedAtMs ?? -Infinity
   return {
     // The database is the `owner` of all tenants, or its copy is `complete`, still `coming`, or `absent` for some tenants.
     state: view?.state,
@@ -151,6 +152,8 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
     // which it does not at the owner of all tenants. A name that the catalog lacks may have been created a moment ago, so only a
     // comparison with the database since the statement arrived (`sinceMs`) counts then.
     isCatalogFresh: checksRows && isCatalogFresh(session, analyzed.analysis.hasUnknownName ? sinceMs : undefined),
+    isCatalogOlderThanPause:
+      checksRows && destinations.catalog.matchedAtMs < pausedAtMs && !isCatalogFresh(session, pausedAtMs),
     hasPolled: view !== undefined && view.polledAtMs >= sinceMs,
     // The copy has every commit from before the statement arrived. `currentAtMs` is the time up to which it has all commits.
     hasLatest: view !== undefined && view.currentAtMs >= (transaction.arrivedAtMs ?? Infinity),
