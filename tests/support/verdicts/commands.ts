@@ -36,6 +36,7 @@ export const COMMANDS: readonly Question[] = [
   ['postgres uninstall shop --dry-run', NO_DATABASE],
   ['schema baseline shop --dry-run', NO_DATABASE],
   ['schema run shop --dry-run -- true', NO_DATABASE],
+  ['schema kind shop orders --to directory --dry-run', NO_DATABASE],
   ['schema apply shop FILES/migrations --check', ['exit 4', THE_ROW], { stopped: ['exit 4', THE_ROW] }],
   ['restore-point create shop first --dry-run', NO_DATABASE],
   ['restore-point list shop', ['exit 6', 'was not read']],
@@ -139,6 +140,7 @@ export const COMMANDS: readonly Question[] = [
   ['rtt', [/eu-west ap-southeast (\S+ ){6}(\d\d\.\d s|\S+ min)/]],
   ['tax', ['exit 6', 'ap-southeast']],
   ['tax tenants shop', ['exit 6', 'the clients of ap-southeast are unknown since']],
+  ['tax statements shop', ['exit 6', 'the statements of ap-southeast are unknown']],
   ['leader explain', ['ap-southeast - -']],
   ['scan shop --count', ['exit 2', 'connect to its proxy']],
 ]

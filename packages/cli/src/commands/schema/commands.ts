@@ -9,6 +9,7 @@ import { contextOf, programOf } from '../../program/program.ts'
 import { addPolicyOptions } from '../rollout/options.ts'
 import type { ApplyOptions, PlanOptions } from './apply.ts'
 import type { BaselineOptions } from './baseline.ts'
+import type { KindOptions } from './kind.ts'
 import type { RunOptions } from './run.ts'
 
 // The commands load their code when they run: those that plan need PostgreSQL's parser.
@@ -26,6 +27,7 @@ export function addSchemaCommands(program: Command): void {
     )
   withExamples(schema, 'meridian schema run shop -- ./manage.py migrate', 'meridian schema apply shop migrations')
   addRun(schema)
+  addKind(schema)
   addChanges(schema)
   addReads(schema)
 }
@@ -79,6 +81,34 @@ function addRun(schema: Command): void {
     run,
     'meridian schema run shop -- ./manage.py migrate',
     'meridian schema run shop --local jobs -- npx prisma migrate deploy',
+  )
+}
+
+function addKind(schema: Command): void {
+  const kind = ofKeyspace(
+    schema,
+    'kind',
+    'Make tables tenant, directory or global tables.',
+    'Changes the kind of replicated tables, or the parents of a child table, in all databases at once. It pauses all writes, and ' +
+      'copies or deletes rows where the new kind needs that. On a terminal it asks first. If it is interrupted, run it again.',
+  ).argument('<tables...>', 'each as NAME or SCHEMA.NAME')
+  kind
+    .addOption(
+      new Option('--to <kind>', 'the new kind').choices(['tenant', 'directory', 'global']).makeOptionMandatory(),
+    )
+    .option('--column <name>', 'the tenant column; default: the present one, or else the usual one')
+    .option('--via <column>', 'the foreign key to a parent (repeat); default: the present ones', repeated)
+  withDatabases(kind)
+    .option('--pause <duration>', 'the longest pause; default: meridian.pause_ms of the database, or 10s', durationMs)
+    .option('--dry-run', 'only check, and show what would change')
+    .option('--yes', 'do not ask')
+    .action(async (keyspace: KeyspaceName, tables: string[], options: KindOptions, self: Command) =>
+      (await import('./kind.ts')).runKind(contextOf(self), keyspace, tables, options),
+    )
+  withExamples(
+    kind,
+    'meridian schema kind shop memberships domains --to directory',
+    'meridian schema kind shop addresses --to tenant --via cart_id --via bill_id',
   )
 }
 

@@ -155,10 +155,7 @@ async function runSteps(
         ...(expiry === undefined
           ? []
           : [`The limit of the pause has ended a transaction and the tool's connection: ${expiry}.`]),
-        ...late.map(
-          (node) =>
-            `${node} has not confirmed a commit. It refuses writes until its agent has completed that transaction there.`,
-        ),
+        ...late.map(lateLine),
         ...warnings.map((text) => `Warning: ${text}`),
         ...(made === undefined ? [] : [`${keyspace} has ${versionText(made)} now`]),
         ...(trouble === undefined
@@ -178,6 +175,9 @@ async function constraintWarnings([address]: readonly DatabaseAddress[]): Promis
     (error: unknown) => [`the constraints could not be checked: ${messageOf(error)}. See meridian status`],
   )
 }
+
+export const lateLine = (node: string): string =>
+  `${node} has not confirmed a commit. It refuses writes until its agent has completed that transaction there.`
 
 const decisionLine = ({ kind, why, ...table }: Decision): string => `${formatTable(table)} is a ${kind} table: ${why}`
 

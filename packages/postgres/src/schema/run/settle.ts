@@ -286,7 +286,7 @@ function listSql(table: Omit<Decision, 'why'>): string {
 }
 
 /** SQL that records whether a replicated table is a directory table. Replication does not know the difference. */
-const directorySql = (table: Omit<Decision, 'why'>): string =>
+export const directorySql = (table: Omit<Decision, 'why'>): string =>
   table.kind === 'directory'
     ? recordDirectorySql(table)
     : `delete from meridian.directory_table where relation = ${quoteText(quoteTable(table))}::regclass`

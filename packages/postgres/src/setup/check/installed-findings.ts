@@ -1,7 +1,9 @@
 import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { formatTable } from '../../db/quoting.ts'
-import type { Tables } from '../../db/tables-file.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { viaColumns } from '../../db/tables-file.ts'
+import type { DirectoryTable, Tables } from '../../db/tables-file.ts'
 import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
 import { TENANT_TRIGGERS } from '../../stored/fence/tenant-change-sql.ts'
 import { countStreams, OUTDATED } from '../../stored/installation.ts'
@@ -26,10 +28,27 @@ export function installedFindings(
   keyType: KeyType = installation.keyType,
 ): Finding[] {
   const found: Finding[] = []
-  const refuse = (subject: string, message: string): void =>
-    void found.push(
-      refused('installed', subject, `${message} Only tables can be added; for anything else, uninstall first.`),
-    )
+  const refuse = (subject: string, message: string, advice = 'To change that, uninstall first.'): void =>
+    void found.push(refused('installed', subject, `${message} ${advice}`))
+  /** Only a table that stays replicated can get another kind without an uninstall. */
+  const adviceFor = (table: QualifiedName): string | undefined => {
+    const lists: Record<string, readonly DirectoryTable[] | undefined> = {
+      tenant: file.tables,
+      directory: file.directory,
+      global: file.global,
+    }
+    for (const [kind, list] of Object.entries(lists)) {
+      const entry = list?.find((each) => isSame(each, table))
+      if (entry === undefined) continue
+      const options = [
+        ...(entry.column ? [`--column ${entry.column}`] : []),
+        ...viaColumns(entry).map((via) => `--via ${via}`),
+      ]
+      const command = ['meridian schema kind', file.keyspace, formatTable(table), '--to', kind, ...options].join(' ')
+      return `Correct the file, or change the table: ${command}`
+    }
+    return undefined
+  }
   if (installation.keyspace !== file.keyspace || installation.keyType !== keyType)
     refuse('database', `serves the keyspace ${installation.keyspace} with ${installation.keyType} keys.`)
   if (installation.isOutdated) found.push(warning('fence-outdated', 'database', `${OUTDATED}.`))
@@ -37,11 +56,15 @@ export function installedFindings(
     // The triggers follow a column that is renamed.
     const isRenamed = copied.some((each) => isSame(each, table) && each.fencedBy === each.tenant?.name)
     if (!isRenamed && !file.tables.some((each) => isSame(each, table) && each.column === table.column))
-      refuse(formatTable(table), `is sharded by ${table.column}, and the tables file does not say so.`)
+      refuse(
+        formatTable(table),
+        `is sharded by ${table.column}, and the tables file does not say so.`,
+        adviceFor(table),
+      )
   }
   for (const table of installation.global ?? []) {
     if (!file.global?.some((each) => isSame(each, table)))
-      refuse(formatTable(table), 'is global, and the tables file does not say so.')
+      refuse(formatTable(table), 'is global, and the tables file does not say so.', adviceFor(table))
   }
   for (const table of copied) {
     const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER, ...(table.via ? CHILD_TRIGGERS : [])].filter(

@@ -188,6 +188,11 @@ export class Transaction {
     abortBlockers(databases, () => this.#phase === 'paused', this.#timer.signal).catch(() => {})
   }
 
+  /** Waits until the followers have done all that was sent to them. Otherwise only the commit waits for that. */
+  async awaitFollowers(): Promise<void> {
+    await Promise.all(this.#checks)
+  }
+
   /** Sends protocol messages to all databases, adds them to the journal, and returns the lead's response. */
   async send(bytes: Buffer, sql: string): Promise<Buffer[]> {
     return (await this.#send(bytes, sql)).answer

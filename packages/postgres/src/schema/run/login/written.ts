@@ -111,20 +111,25 @@ export const bucketsSql = (
   from (select ${bucketOf(table)} as bucket, ${digestOf(namesOf(table))} as digest
         from ${quoteTable(table)} where ${condition} group by 1) buckets`
 
+/** Which rows are read, and an SQL condition without which the statement that writes them does nothing. */
+interface Selection {
+  readonly where: string
+  readonly guard?: string
+}
+
 /**
- * Reads the rows of `db` that meet `where`, and returns SQL that replaces those rows in another database. Like an apply
- * worker, the SQL fires no ordinary triggers. Publications are off meanwhile, because `db` already has the rows.
+ * Reads the rows of `db` that meet `where`, and returns an INSERT that puts them into another database.
  *
- * @param guard an SQL condition without which the patch does nothing
+ * @param table with the columns that are not generated
  * @returns undefined if the rows exceed `bytesMax`
  */
-export async function readPatch(
+export async function readInsert(
   db: Database,
-  table: Written,
-  { where, guard = 'true' }: { readonly where: string; readonly guard?: string },
+  table: QualifiedName & { readonly columns: readonly { readonly name: string; readonly type: string }[] },
+  { where, guard = 'true' }: Selection,
   bytesMax: number,
 ): Promise<string | undefined> {
-  const columns = table.columns.filter(({ isGenerated }) => !isGenerated)
+  const { columns } = table
   const names = columns.map(({ name }) => quoteName(name))
   const row = `json_build_array(variadic array[${names.map((name) => `${name}::text`).join(', ')}])`
   const [found] = await rows<{ json: string }>(
@@ -133,13 +138,29 @@ export async function readPatch(
      where (select coalesce(sum(octet_length(${row}::text)), 0) from ${quoteTable(table)} where ${where}) <= ${bytesMax}`,
   )
   if (found === undefined) return undefined
+  return `insert into ${quoteTable(table)} (${names.join(', ')}) overriding system value
+      select ${columns.map(({ type }, at) => `(value ->> ${at})::${type}`).join(', ')} from jsonb_array_elements(${quoteText(found.json)})
+      where ${guard}`
+}
+
+/**
+ * Like {@link readInsert}, but the SQL replaces those rows in the other database. Like an apply worker, it fires no ordinary
+ * triggers. Publications are off meanwhile, because `db` already has the rows.
+ */
+export async function readPatch(
+  db: Database,
+  table: Written,
+  { where, guard = 'true' }: Selection,
+  bytesMax: number,
+): Promise<string | undefined> {
+  const columns = table.columns.filter(({ isGenerated }) => !isGenerated)
+  const insert = await readInsert(db, { ...table, columns }, { where, guard }, bytesMax)
+  if (insert === undefined) return undefined
   // Meridian's triggers do not note the inserted rows in this mode, so the last INSERT writes their notes: the table (`root`),
   // the partition (`part`) and the ctid (`added`).
   return `${publishSql(false)}; set local session_replication_role = replica;
     delete from ${quoteTable(table)} where ${where} and ${guard};
-    with copied as (insert into ${quoteTable(table)} (${names.join(', ')}) overriding system value
-      select ${columns.map(({ type }, at) => `(value ->> ${at})::${type}`).join(', ')} from jsonb_array_elements(${quoteText(found.json)})
-      where ${guard} returning tableoid as part, ctid as added)
+    with copied as (${insert} returning tableoid as part, ctid as added)
     insert into meridian.written (root, part, added) select ${relationSql(table)}, part, added from copied;
     set local session_replication_role = origin; ${publishSql(true)}`
 }
