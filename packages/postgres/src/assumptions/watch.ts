@@ -20,6 +20,7 @@ import { isLockFailure } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
 import { buildIdentity, repairIdentity } from './identity.ts'
 import { paced } from './pace.ts'
+import { addParentTriggers } from './parent-triggers.ts'
 import { repairPublications } from './publications.ts'
 import { fencedTables, repairOwnTriggers, repairTriggers } from './triggers.ts'
 
@@ -142,6 +143,8 @@ export class AssumptionWatch {
     if (parts.length > 0) {
       await repair('the triggers in the schema meridian', repairOwnTriggers)
       await repair('the functions of child tables', (db) => this.#compileChildren(db))
+      // These are missing after each new key, so adding them never counts as a repair.
+      await repair('the triggers for foreign keys of global tables', (db) => addParentTriggers(db).then(() => false))
       await repair('the publications', async (db) => (await repairPublications(db)).length > 0)
     }
     const building = [...this.#building].map(

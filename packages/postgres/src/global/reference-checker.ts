@@ -5,7 +5,10 @@ import type { Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
 import type { Watch } from '../pulse/watch.ts'
 import { START_CHECKER } from '../stored/global/reference-check-sql.ts'
+import { FIND_PARENT } from '../stored/global/tenant-parents-sql.ts'
 import type { Peer } from '../stored/peers.ts'
+import { findParent } from './find-parent.ts'
+import type { FoundParent } from './find-parent.ts'
 import { ARRIVAL_MS_MAX } from './owner-calls.ts'
 import { TransactionCheck } from './transaction-check.ts'
 import type { CheckOptions, Question, Refusal } from './transaction-check.ts'
@@ -28,9 +31,13 @@ import type { CheckOptions, Question, Refusal } from './transaction-check.ts'
 // A transaction asks each time that it runs its deferred triggers, as with SET CONSTRAINTS ALL IMMEDIATE. The agent stores
 // nothing. If it or a link fails in step 4, the locks end early, and the agent's job for cascades (`sweeper.ts`) reports any new
 // orphan.
+//
+// The same mailbox brings a second kind of question, which `find-parent.ts` answers.
 
 /** The limit for transactions with checked deletes. Each uses one connection to every database until it ends. */
 const TRANSACTIONS_MAX = 8
+/** The limit for concurrent searches of referenced rows, each of which uses one connection to every database too. */
+const SEARCHES_MAX = 4
 /** How long a further transaction waits for one of them to end. */
 const TURN_MS = 3_000
 /** The wait is repeated up to this limit while some running check is still busy, as in a burst of short transactions. */
@@ -73,6 +80,8 @@ export class ReferenceChecker {
   /** The pipelined connections to this database. */
   #own: Connections | undefined
   #lastAnswer: Promise<unknown> = Promise.resolve()
+  /** The last search for a referenced row in each lane. */
+  readonly #searches: Promise<void>[] = []
   #hasStarted = false
 
   constructor(options: CheckerOptions) {
@@ -112,10 +121,25 @@ export class ReferenceChecker {
       this.#incomplete.delete(packet.ticket)
       const text = Buffer.concat(question.parts).toString()
       const [xid = ''] = text.split(' ', 1)
+      if (xid === FIND_PARENT) {
+        const lane = packet.ticket % SEARCHES_MAX
+        const search = (): Promise<void> => this.#findParent(packet.ticket, text.slice(xid.length + 1), signal)
+        this.#searches[lane] = (this.#searches[lane] ?? Promise.resolve()).then(search)
+        continue
+      }
       const isKnown = this.#questions.has(xid)
       const questions = getOrInsert(this.#questions, xid, () => [])
       questions.push({ ticket: packet.ticket, keys: text.slice(xid.length + 1) })
       if (!isKnown) void this.#serve(xid, questions, signal)
+    }
+  }
+
+  async #findParent(ticket: number, question: string, signal: AbortSignal): Promise<void> {
+    try {
+      const at: CheckOptions['at'] = (peer, work) => this.#at(peer, work, signal)
+      await this.#send({ ticket }, await findParent(question, { ...this.#options, signal, at }))
+    } catch (error) {
+      if (!signal.aborted) this.#options.log.warn({ reason: messageOf(error) }, 'cannot find a referenced row')
     }
   }
 
@@ -168,11 +192,11 @@ export class ReferenceChecker {
   }
 
   /** Sends one answer at a time, so that a flood of refusals needs only one connection. */
-  async #send({ ticket }: Question, refusal?: Refusal): Promise<void> {
+  async #send({ ticket }: Pick<Question, 'ticket'>, answer?: Refusal | FoundParent): Promise<void> {
     // `true` marks the message as an answer. An empty object lets the transaction go on.
     const sql = 'select meridian.send_packets($1, true, $2)'
     const sent = this.#lastAnswer.then(() =>
-      this.#options.session.forSteps.use((db) => db.query(sql, [ticket, JSON.stringify(refusal ?? {})])),
+      this.#options.session.forSteps.use((db) => db.query(sql, [ticket, JSON.stringify(answer ?? {})])),
     )
     this.#lastAnswer = sent.catch(() => {})
     await sent

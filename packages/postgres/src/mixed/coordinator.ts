@@ -287,7 +287,9 @@ export class Coordinator {
         // The sequence records up to which time requests are deleted. After a failover, a new home learns from it whether the
         // remaining requests have all claims that it may lack, or whether it must read this database's tables.
         if (home !== null) await db.query(`select setval('meridian.mixed_forgotten', meridian.now_ms() - ${KEPT_MS})`)
-        await db.query(`with gone as (${from('mixed_decision')}) ${from('mixed_request')}`, [ids])
+        // A due reference is left if the global rows were lost, or have come with a new copy.
+        const due = 'delete from meridian.due_reference where request = any($1::uuid[])'
+        await db.query(`with gone as (${from('mixed_decision')}), due as (${due}) ${from('mixed_request')}`, [ids])
       })
     }
     for (;;) {

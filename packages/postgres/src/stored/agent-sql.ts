@@ -3,6 +3,7 @@ import { quoteText } from '../db/quoting.ts'
 import { claimSql } from './claims/claim-sql.ts'
 import { claimTriggerSql } from './claims/trigger-sql.ts'
 import { deletesSql } from './global/global-triggers.ts'
+import { tenantParentsSql } from './global/tenant-parents-sql.ts'
 import { mixedCommitSql } from './mixed/commit-sql.ts'
 import { GENERATED_SQL } from './mixed/generated-sql.ts'
 import { ROW_CHANGES_SQL } from './mixed/row-changes-sql.ts'
@@ -92,7 +93,7 @@ begin
 exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
-${ONLY_AGENT_SQL}${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${claimSql(type)}${claimTriggerSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
+${ONLY_AGENT_SQL}${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${tenantParentsSql(type)}${claimSql(type)}${claimTriggerSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
 
 /**
  * Recreates Meridian's unlogged sequences if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

@@ -77,9 +77,10 @@ function verifiedLines(verified: Verified): string[] {
         `${database}: the rows ${keys.join(' and ')} of ${table} break ${constraint}. Change or delete one, at its owner`,
     ),
     ...orphans.map(
-      ({ database, table, key, parent, constraint }) =>
+      ({ database, table, key, parent, constraint, isGlobal }) =>
         `${database}: the row ${key} of ${table} refers to a row of ${parent} that is gone (${constraint}). ` +
-        'Insert the missing row in the home region, or delete the referencing row. After a takeover, `meridian quarantine list` may have it',
+        `Insert the missing row ${isGlobal ? 'at the owner of its tenant' : 'in the home region'}, or delete the referencing row. ` +
+        'After a takeover, `meridian quarantine list` may have it',
     ),
     ...cascades.map(
       ({ database, table, parent, constraint, reason }) =>

@@ -225,6 +225,7 @@ begin
     ${raiseSql('mixed-swaps-values')};
   end;
   insert into meridian.mixed_decision values (id, tenant);
+  if changes <> '[]' then perform meridian.note_due_references(id, changes); end if;
   perform pg_advisory_xact_lock(${runningLock('id')});
   request := meridian.seal_request(id, body);
   for place in 1..length(request) by ${PART_CHARACTERS / 2} loop

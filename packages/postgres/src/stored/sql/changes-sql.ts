@@ -12,6 +12,7 @@ import type { TableAssumption } from '../assumptions.ts'
 import { CLAIM_TRIGGER } from '../claims/compile-sql.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { TRIGGER_VERSION } from '../fence/update-of-sql.ts'
+import { PARENT_TRIGGERS } from '../global/tenant-parents-sql.ts'
 import { SCHEMA_VERSION } from '../installation.ts'
 import { PULSE_SQL } from './pulse-sql.ts'
 import { SEQUENCE_SQL } from './sequence-sql.ts'
@@ -110,7 +111,7 @@ create unlogged sequence if not exists meridian.seen_before minvalue 0;
 create unlogged sequence if not exists meridian.seen_catalog minvalue ${-(2n ** 63n)};
 ${SEQUENCE_SQL}
 -- The present state of each table. Any change of a trigger gives its row another xmin. The triggers that are left out
--- come and go with partitions, migrations and unique indexes.
+-- come and go with partitions, migrations, unique indexes and foreign keys.
 create or replace function meridian.table_states() returns table (relation regclass, state jsonb) language plpgsql stable ${SETTINGS} as $$
 #variable_conflict use_column
 begin
@@ -120,7 +121,8 @@ begin
                where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
   from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
       select sum(hashtext(concat(oid, ' ', ${TRIGGER_VERSION}))) from pg_trigger where tgrelid = c.oid and ${IS_OUR_TRIGGER}
-        and tgname not in ('${TRUNCATE_TRIGGER}', '${CLAIM_TRIGGER}') and tgfoid <> 'meridian.too_early'::regproc))) as parts
+        and tgname <> all('{${[TRUNCATE_TRIGGER, CLAIM_TRIGGER, ...Object.values(PARENT_TRIGGERS)].join()}}')
+        and tgfoid <> 'meridian.too_early'::regproc))) as parts
     from ${PARTS} where c.oid is not null group by root) tables
   union all select 'meridian.stamp'::regclass, coalesce(jsonb_object_agg(name, case own when found_as then other else coalesce(found_as, '') end), '{}')
   from meridian.stamp, meridian.stamp_of(name) found_as;

@@ -26,6 +26,7 @@ import { compare } from './compare.ts'
 import type { Compared } from './compare.ts'
 import { coverageOf, shardsText } from './coverage.ts'
 import type { Followed, Holdings, OwnedShard } from './coverage.ts'
+import { findGlobalOrphans } from './global-orphans.ts'
 import { findOrphans } from './orphans.ts'
 import type { Orphan } from './orphans.ts'
 import { reachMark } from './reach-mark.ts'
@@ -64,7 +65,10 @@ export interface Verified {
   readonly unchecked: readonly string[]
   /** Rows of one database that break a deferrable constraint. All databases may have them, and so be equal. */
   readonly duplicates: readonly (Duplicate & { readonly database: string; readonly table: string })[]
-  /** Rows that refer to a global row which is gone, for example after a failover of the home. Reported only for their owner. */
+  /**
+   * Rows that refer to a global row which is gone, for example after a failover of the home, and global rows that refer to a
+   * tenant's row which is gone. Reported only for their owner.
+   */
   readonly orphans: readonly (Orphan & { readonly database: string })[]
   /** Cascades of deleted global rows that do not end. */
   readonly cascades: readonly (OpenCascade & { readonly database: string })[]
@@ -123,11 +127,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   const orphans: Verified['orphans'][number][] = []
   const cascades: Verified['cascades'][number][] = []
   for (const owner of members) {
-    // A database counts as a shard's owner if its fence, the check of writes, has not closed the shard and has a valid
-    // lease.
-    const shards = (await fencedShards(owner.db)).flatMap(({ id, range, state, leaseLeftMs }) =>
-      state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
-    )
+    const shards = await ownedShards(owner)
     owned.push(...shards)
     onProgress(`the foreign keys of ${owner.name}`)
     orphans.push(...(await orphansIn(owner, members, shards, { lagMsMax, differentMax })))
@@ -141,6 +141,12 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
       if (owner === members[0]) await compareShared(task)
     }
   }
+  onProgress('the foreign keys of the global rows')
+  // The comparisons may have taken long, so the owners are read again.
+  const owners = await Promise.all(members.map(async (member) => ({ ...member, shards: await ownedShards(member) })))
+  const ofGlobalRows = await findGlobalOrphans(owners, Math.max(1, differentMax), lagMsMax)
+  orphans.push(...ofGlobalRows.orphans)
+  unchecked.push(...ofGlobalRows.unchecked)
   const written = union(owned)
   const duplicates = []
   for (const member of members) {
@@ -162,6 +168,12 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   )
   return { comparisons: shown, withoutStandby, unchecked, duplicates, orphans, cascades, unlisted }
 }
+
+/** A database counts as a shard's owner if its fence, the check of writes, has not closed the shard and has a valid lease. */
+const ownedShards = async ({ db }: Member): Promise<OwnedShard[]> =>
+  (await fencedShards(db)).flatMap(({ id, range, state, leaseLeftMs }) =>
+    state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
+  )
 
 /** Finds orphans, and confirms them once the home's stream has caught up: after a failover, a global row may be on its way. */
 async function orphansIn(
