@@ -21,7 +21,7 @@ import type { Watch } from '../pulse/watch.ts'
 import { readClaimedIndexes } from '../stored/claims/claimed-writes.ts'
 import { uncheckedLines } from '../stored/read-checks.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
-import { describeTables } from '../tenants/describe-tables.ts'
+import { describeDirectory, describeTables } from '../tenants/describe-tables.ts'
 import { countGlobalReferences, readKeysToTenants } from '../tenants/global-references.ts'
 import type { GlobalReferences } from '../tenants/global-references.ts'
 import { findLocalData } from '../tenants/local-data.ts'
@@ -94,7 +94,9 @@ export function tenantService(current: () => AgentRun): Service {
     countGlobalReferences: async ({ keyspace, spans }) => {
       if (spans.length > TENANT_ORDERS_MAX)
         throw new MeridianError('REQUEST_TOO_LARGE', `spans: at most ${TENANT_ORDERS_MAX}`)
-      return { counts: await countReferences(current(), keyspace, spans.map(keysOfSpan)).catch(failed) }
+      const counts = await countReferences(current(), keyspace, spans.map(keysOfSpan)).catch(failed)
+      const tables = await current().session.forSteps.use(describeDirectory).catch(failed)
+      return { counts, directory: { tables, regions: [] } }
     },
     // A claimed index is a unique index whose values Meridian keeps unique across all regions.
     listClaimedIndexes: async () => {
@@ -132,7 +134,7 @@ async function countReferences(
   if (keyspace !== state.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${state.keyspace}`)
   // The foreign keys from global tables to tenant tables.
   const keys = await forSteps.use(readKeysToTenants)
-  if (keys.length === 0) return []
+  if (keys.length === 0 || ranges.length === 0) return []
   // Polls this database. `false` leaves out the count of lost transactions. A copy describes the rows of one range of tenants.
   const { local } = await run.read(false)
   // Rows are current if this database owns them (`leading`), replicates them (`following`), or has had them since before any

@@ -1,4 +1,4 @@
-import type { DescribeTablesResponse } from '@meridian/protocol'
+import type { DescribeTablesResponse, DirectoryTable } from '@meridian/protocol'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { NO_TENANT } from '../db/keys.ts'
@@ -28,4 +28,17 @@ export async function describeTables(db: Database): Promise<Pick<DescribeTablesR
     tables: { global: named(true), nullable: named(false) },
     unlisted: (await unlistedTables(db, await readInstallation(db))).slice(0, UNLISTED_MAX).map(formatTable),
   }
+}
+
+const DIRECTORY = `
+  select nspname as schema, relname as name,
+    array(select attname::text from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum) as columns
+  from pg_class c join pg_namespace n on n.oid = relnamespace
+  where c.oid in (select relation from meridian.directory_table join meridian.listed_table using (relation) where tenant_column = '${NO_TENANT}')
+  order by 1, 2`
+
+/** Lists the directory tables with their columns: the data of a tenant that every region stores, whatever its residency rule. */
+export async function describeDirectory(db: Database): Promise<DirectoryTable[]> {
+  const found = await rows<QualifiedName & { columns: string[] }>(db, DIRECTORY)
+  return found.map((table) => ({ table: formatTable(table), columns: table.columns }))
 }

@@ -14,7 +14,7 @@ import { backupHolders } from './backup-holders.ts'
 import { claimNotes } from './claimed-indexes.ts'
 import { findCopies, spanOf } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
-import { findGlobalReferences } from './global-references.ts'
+import { findGlobalRows } from './global-references.ts'
 import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
 export interface ReportParts {
@@ -49,15 +49,15 @@ export function reportHandlers(
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
       const rest = all.filter((range) => isBehind(range, after) && !(restrictedOnly && !allowedRegions(range)))
       const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
-      const [answers, references, claims] = await Promise.all([
+      const [answers, globalRows, claims] = await Promise.all([
         askRegions(server, ranges, signal),
-        findGlobalReferences(server, ranges, signal),
+        findGlobalRows(server, ranges, signal),
         claimNotes(server, all, signal),
       ])
       unasked.push(...[...answers.values()].flatMap((answer) => answer.unasked))
       const last = ranges.at(-1)
       return {
-        ranges: judgeResidency(ranges, answers, unasked, references),
+        ranges: judgeResidency(ranges, answers, unasked, globalRows),
         unasked,
         notRestricted: [...NOT_RESTRICTED, ...claims],
         nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),

@@ -2,11 +2,12 @@ import { toWireRange } from '@meridian/protocol'
 import type { DataCopy, FindCopiesResponse, GlobalReferences, RangeResidency, UnaskedPlace } from '@meridian/protocol'
 import { allowedRegions, mayHold, regionId } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
+import type { GlobalRows } from './global-references.ts'
 
 export const NOT_RESTRICTED = [
   'The bounds of ranges and shards are keys. They are in all regions and routers.',
   'Audit records, logs, metrics and traces may name such bounds. They are in all regions.',
-  'Global rows of PostgreSQL, such as users and sessions, are in every region of their keyspace. The rule of a tenant or range does not restrict them. The report counts only those with a foreign key to a restricted row.',
+  'Global rows of PostgreSQL, such as users and sessions, are in every region of their keyspace. The rule of a tenant or range does not restrict them. The report names the directory tables, and counts other rows only if they have a foreign key to a restricted row.',
   'The values in a statement, and the keys of advisory locks, can pass through the databases of other regions, and reach their logs.',
   'What a client reads is wherever that client is. So are backups and exports that a command writes on its own machine.',
   'The report does not see disks of removed nodes and regions, free space in files, backups outside the backup places, or WAL archives and unlisted tables of PostgreSQL.',
@@ -16,13 +17,13 @@ export const NOT_RESTRICTED = [
  * Compares what the regions have found with the rules. Pure.
  *
  * @param answers for the spans of `ranges`, in their order
- * @param references for each of `ranges`, the global rows that refer to it from forbidden regions
+ * @param globalRows for each of `ranges`, what forbidden regions have of it in global tables
  */
 export function judgeResidency(
   ranges: readonly RangeDescriptor[],
   answers: ReadonlyMap<RegionId, FindCopiesResponse>,
   unasked: readonly UnaskedPlace[],
-  references: readonly (GlobalReferences | undefined)[] = [],
+  globalRows: readonly (GlobalRows | undefined)[] = [],
 ): RangeResidency[] {
   const found = Map.groupBy(
     [...answers].flatMap(([region, { copies }]) => copies.map((copy) => ({ ...copy, region }))),
@@ -38,9 +39,10 @@ export function judgeResidency(
     }))
     return {
       range: toWireRange(range),
-      state: stateOf(range, copies, unasked, references[at]),
+      state: stateOf(range, copies, unasked, globalRows[at]?.globalReferences),
       copies,
-      globalReferences: references[at],
+      globalReferences: globalRows[at]?.globalReferences,
+      directory: globalRows[at]?.directory,
       formerRegions: (range.formerRegions ?? []).map(({ region, untilMs }) => ({ region, untilWallMs: untilMs })),
     }
   })

@@ -51,14 +51,20 @@ const described = ({ ranges }: ResidencyReport) =>
 export const countIn = ({ ranges }: ResidencyReport, wanted: string): number =>
   ranges.filter(({ state }) => state === wanted).length
 
+/** Whether a rule is met only because the tables file exempts directory tables from it. */
+const hasException = ({ state, directory }: Pick<RangeResidency, 'state' | 'directory'>): boolean =>
+  state === 'met' && directory !== undefined
+
 export const reportJson = (report: ResidencyReport) => ({
   violated: countIn(report, 'violated'),
   unknown: countIn(report, 'unknown'),
   met: countIn(report, 'met'),
+  metExceptDirectory: report.ranges.filter(hasException).length,
   ranges: described(report).map(({ range, ...found }) => ({
     ...ruleJson(range),
     ...found,
     globalReferences: found.globalReferences ?? null,
+    directory: found.directory ?? null,
   })),
   unasked: report.unasked,
   notRestricted: report.notRestricted,
@@ -78,7 +84,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 }
 
 const GLOBAL_ROWS_REMEDY =
-  'global rows: they have no tenant, so every region stores them. Delete them, set their foreign keys to NULL, or keep such data in a tenant table'
+  'global rows: they have no tenant, so every region stores them. Delete them, set their foreign keys to NULL, or give them a tenant, by a further parent or as a directory table: meridian schema kind'
 
 export function reportLines(report: ResidencyReport, layout: Layout): string[] {
   const ranges = described(report)
@@ -87,10 +93,13 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
   )
   const table = tableLines(
     [...KEY_COLUMNS, ...['allowed', 'state', 'data in', 'was in'].map((title) => ({ title, wrap: title !== 'state' }))],
-    ranges.map(({ range, state, copies, formerRegions }) => [
+    ranges.map(({ range, state, directory, copies, formerRegions }) => [
       ...keyCells(range),
       listText(allowedRegions(range), 'anywhere'),
-      { text: printable(state), tone: TONES[state] ?? 'faint' },
+      {
+        text: hasException({ state, directory }) ? 'met except directory' : printable(state),
+        tone: TONES[state] ?? 'faint',
+      },
       printable(copies.map(({ region, kind }) => `${region} (${kind})`).join(', ') || '-'),
       printable(
         formerRegions.map(({ region, untilWallMs }) => `${region} until ${minuteOf(untilWallMs)}`).join(', ') || '-',
@@ -118,6 +127,7 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
     ...findings.map((line) => layout.paint('bad', printable(line))),
     ...remedies.map(([kind, remedy]) => `${kind}: ${remedy}`),
     ...(ranges.some(({ globalReferences }) => globalReferences?.tables.length) ? [GLOBAL_ROWS_REMEDY] : []),
+    ...directoryLines(report),
     conclusion(report),
     '',
     'Not restricted:',
@@ -125,11 +135,28 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
   ]
 }
 
+/** One line for each directory table, however many ranges of its keyspace have a rule. */
+function directoryLines(report: ResidencyReport): string[] {
+  const exposed = described(report).flatMap(({ range, directory }) => (directory ? [{ ...directory, range }] : []))
+  return [...Map.groupBy(exposed, ({ range }) => range.keyspace)].flatMap(([keyspace, all]) => {
+    const regions = [...new Set(all.flatMap((each) => each.regions))].join(', ')
+    return (all[0]?.tables ?? []).map(({ table, columns }) =>
+      printable(`directory: ${table} of ${keyspace} is also in ${regions}, with the columns ${columns.join(', ')}`),
+    )
+  })
+}
+
 const minuteOf = (wallMs: number): string => `${new Date(wallMs).toISOString().slice(0, 16)}Z`
 
 function conclusion(report: ResidencyReport): string {
   const restricted = report.ranges.length - countIn(report, 'unrestricted')
   if (restricted === 0) return 'no range has a rule'
-  const counts = ['met', 'violated', 'unknown'].map((state) => `${countIn(report, state)} ${state}`)
+  const excepted = report.ranges.filter(hasException).length
+  const met = countIn(report, 'met') - excepted
+  const counts = [
+    ...(met > 0 || excepted === 0 ? [`${met} met`] : []),
+    ...(excepted > 0 ? [`${excepted} met except for directory tables`] : []),
+    ...['violated', 'unknown'].map((state) => `${countIn(report, state)} ${state}`),
+  ]
   return `${counted(restricted, 'range')} with a rule: ${counts.join(', ')}`
 }

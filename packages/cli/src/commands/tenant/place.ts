@@ -198,6 +198,7 @@ export async function runPlacement(context: CommandContext, options: PlaceOption
       ...plan,
       countedSinceWallMs: plan.countedSinceWallMs ?? null,
       globalReferences: plan.globalReferences ?? null,
+      directory: plan.directory ?? null,
       tookMs,
     }),
     () => [
