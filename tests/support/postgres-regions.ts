@@ -46,8 +46,9 @@ export interface RegionsOptions {
   readonly members?: Partial<Record<Name, readonly Pick<PostgresServer, 'port'>[]>>
   readonly schema?: string
   readonly tables?: readonly string[]
-  /** This and the next two are as in the tables file. */
+  /** This and the next three are as in the tables file. */
   readonly global?: readonly string[]
+  readonly directory?: readonly (string | object)[]
   readonly local?: readonly string[]
   readonly setting?: string
   readonly keyType?: KeyType
@@ -158,8 +159,8 @@ async function fencedDatabases(options: RegionsOptions): Promise<readonly TestDa
   const made = await Promise.all(
     servers.map((server) => server.createDatabase(options.database ?? `shop_${++databases}`, schema)),
   )
-  const { global, local, setting } = options
-  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global, local, setting })
+  const { global, directory, local, setting } = options
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global, directory, local, setting })
   const fence = (database: TestDatabase, i: number): Promise<void> =>
     withDatabase(database.address(), (db) => install(db, file, { keyType, adopt: options.adopt === NAMES[i] }))
   await (prepare?.(made) ?? Promise.all(made.map(fence)))

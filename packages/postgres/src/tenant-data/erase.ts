@@ -1,21 +1,29 @@
 import { pollUntil, systemClock } from '@meridian/loop'
-import { counted, messageOf, spanOfTenant } from '@meridian/topology'
+import { counted, homeTenant, messageOf } from '@meridian/topology'
 import { refreshView } from '../assumptions/refresh-view.ts'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { formatTable, quoteTable } from '../db/quoting.ts'
 import { readInstallation } from '../stored/installation.ts'
-import { readMaterializedViews } from '../stored/materialized-views.ts'
 import { rebuildStatistics } from '../stored/statistics.ts'
 import { isLockFailure } from '../stored/table-locks.ts'
 import { reachMark } from '../streams/verify/reach-mark.ts'
-import { countGlobalReferences, readKeysToTenants } from '../tenants/global-references.ts'
-import { deleteAtOwner, deleteCopy, limitWaits, prepareAnalyze, storeErasure } from './erasures.ts'
+import { readListedKeys } from '../tenants/foreign-keys.ts'
+import { awaitGlobalRows } from './directory.ts'
+import { deleteAtOwner, deleteCopy, limitWaits, prepareAnalyze, storeErasure, viewsWithTenants } from './erasures.ts'
 import type { Erasure } from './erasures.ts'
 import type { OnProgress } from './folder.ts'
+import { countReferringRows } from './global-keys.ts'
 import { entriesWith, eraseFromQuarantine } from './quarantine.ts'
-import type { Waiting } from './sole-writer.ts'
-import { countRows, ownsTenant, readCopy } from './tenant-rows.ts'
+import type { DirectoryWrite, Waiting } from './sole-writer.ts'
+import {
+  countDirectoryRows,
+  countRows,
+  ownsTenant,
+  readCopy,
+  readDirectoryRows,
+  readTenantTables,
+} from './tenant-rows.ts'
 
 // Erases a tenant in all databases. A DELETE at the owner is not enough: after a move from us-east to eu-west, us-east may still
 // have an old copy of the rows, lost transactions, materialized views, and sample values in `pg_stats`.
@@ -25,6 +33,7 @@ export interface Traces {
   /** The number of tables that were searched. */
   readonly tables: number
   readonly rows: number
+  readonly directoryRows: number
   readonly quarantineEntries: number
   readonly claims: number
 }
@@ -37,26 +46,28 @@ export async function findTraces(db: Database, tenant: string): Promise<Traces> 
   return {
     tables: counts.size,
     rows: counts.values().reduce((a, b) => a + b, 0),
+    directoryRows: (await countDirectoryRows(db, tenant)).values().reduce((a, b) => a + b, 0),
     quarantineEntries: (await entriesWith(db, tenant)).length,
     claims: await countClaims(db, tenant),
   }
 }
 
 /**
- * Counts the global rows that refer to the tenant's rows, by table. An erasure would leave them in every region, without their
- * parents. A database may lack the tenant or the newest global rows, so the highest count of a table is taken.
+ * Counts the global rows that refer to the tenant's rows or to its directory rows, by table. An erasure would leave them in every
+ * region, without their parents. A database may lack the tenant or the newest global rows, so the highest count of a table is
+ * taken. Only the owner is sure to know which directory rows are the tenant's.
  */
 export async function findGlobalReferences(
   databases: Iterable<Database>,
+  owner: Database,
   tenant: string,
 ): Promise<{ table: string; rows: number }[]> {
   const highest = new Map<string, number>()
   for (const db of databases) {
-    const { keyType } = await readInstallation(db)
-    const counts = await countGlobalReferences(db, keyType, await readKeysToTenants(db), [
-      spanOfTenant(keyType, tenant),
-    ])
-    for (const { table, rows } of counts) highest.set(table, Math.max(rows, highest.get(table) ?? 0))
+    const keys = (await readListedKeys(db)).filter(({ child }) => db === owner || !child.isDirectory)
+    const tables = [...(await readTenantTables(db, tenant)), ...(await readDirectoryRows(db, tenant))]
+    for (const [table, rows] of await countReferringRows(db, keys, tables))
+      if (rows > (highest.get(table) ?? 0)) highest.set(table, rows)
   }
   return [...highest].map(([table, rows]) => ({ table, rows }))
 }
@@ -65,6 +76,8 @@ interface EraseOptions extends Waiting {
   /** By the name of their agent. The connections need `showsDefaults`, for the refresh of materialized views. */
   readonly databases: ReadonlyMap<string, Database>
   readonly owner: Database
+  /** The database that writes the directory rows. The default is the owner. */
+  readonly home?: Database | undefined
   readonly erasure: Erasure
   readonly onProgress: OnProgress
 }
@@ -76,7 +89,7 @@ interface EraseOptions extends Waiting {
  * @throws MeridianError if the owner's transaction fails
  */
 export async function eraseTenant(options: EraseOptions): Promise<Map<string, string[]>> {
-  const { databases, owner, erasure, signal, onProgress } = options
+  const { databases, owner, home = owner, erasure, signal, onProgress } = options
   const { tenant } = erasure
   const problems = new Map<string, string[]>(databases.keys().map((name) => [name, []]))
   const failed = new Set<string>()
@@ -100,9 +113,11 @@ export async function eraseTenant(options: EraseOptions): Promise<Map<string, st
     return []
   })
   onProgress('deleting the rows at the owner')
-  await deleteAtOwner(owner, erasure, options)
+  const directory = { tables: await readDirectoryRows(owner, tenant), home, databases: [...databases.values()] }
+  await deleteAtOwner(owner, erasure, { ...options, directory })
   await inEach('erasing', async (db) => {
-    if (db !== owner) await deleteElsewhere(db, options)
+    if (directory.tables.length > 0) await followHome(db, directory, options)
+    if (db !== owner) await deleteElsewhere(db, { ...options, directory })
     await eraseFromQuarantine(db, tenant)
     const stale = [...((await analyzers.get(db)?.()) ?? []), ...(await refreshViews(db, options))]
     return stale.map(
@@ -116,8 +131,21 @@ export async function eraseTenant(options: EraseOptions): Promise<Map<string, st
 const waitFor = (isDone: () => Promise<boolean>, { waitMs, signal }: Waiting): Promise<boolean> =>
   pollUntil(isDone, Boolean, { clock: systemClock, signal, everyMs: 200, limitMs: waitMs })
 
+/** Waits until the home's delete of the directory rows has arrived. An outdated copy gets no changes, so it is cleaned here. */
+async function followHome(db: Database, { home, tables }: DirectoryWrite, waiting: Waiting): Promise<void> {
+  const { state = 'none' } = (await readCopy(db, homeTenant((await readInstallation(db)).keyType))) ?? {}
+  // Children come first, because they are found by their parents.
+  if (!['leading', 'retired', 'copying', 'fetching', 'following'].includes(state))
+    await deleteCopy(db, tables.toReversed())
+  else if (!(await awaitGlobalRows(db, home, waiting)))
+    throw new Error('it has not received the latest directory rows from the home. See: meridian replication list')
+}
+
 /** Waits until no rows of the tenant are on their way to this database or its quarantine, and deletes those that it has. */
-async function deleteElsewhere(db: Database, options: EraseOptions): Promise<void> {
+async function deleteElsewhere(
+  db: Database,
+  options: EraseOptions & { readonly directory: DirectoryWrite },
+): Promise<void> {
   const { databases, erasure, waitMs } = options
   const { tenant } = erasure
   let obstacle = ''
@@ -138,7 +166,7 @@ async function deleteElsewhere(db: Database, options: EraseOptions): Promise<voi
       // These rows are new. Deleting them only here would make the standby differ from its owner.
       if ((await findTraces(source, tenant)).rows > 0) return true
     }
-    await deleteCopy(db, tenant)
+    await deleteCopy(db, await readTenantTables(db, tenant))
     return true
   }
   if (!(await waitFor(attempt, options))) throw new Error(`${obstacle}. See: meridian replication list`)
@@ -147,8 +175,7 @@ async function deleteElsewhere(db: Database, options: EraseOptions): Promise<voi
 /** @returns the views whose statistics only a superuser can remove */
 async function refreshViews(db: Database, waiting: Waiting): Promise<string[]> {
   const stale: string[] = []
-  for (const view of await readMaterializedViews(db)) {
-    if (!view.readsTenants) continue
+  for (const view of await viewsWithTenants(db)) {
     const failure = (why: string): Error =>
       new Error(`the materialized view ${formatTable(view)} was not refreshed: ${why}`)
     const refresh = (): Promise<boolean> =>
@@ -169,11 +196,13 @@ async function refreshViews(db: Database, waiting: Waiting): Promise<string[]> {
 async function confirmErased(db: Database, options: EraseOptions): Promise<string[]> {
   const { tenant } = options.erasure
   await waitFor(async () => (await countClaims(db, tenant)) === 0, options)
-  const { rows, quarantineEntries, claims } = await findTraces(db, tenant)
+  const { rows, directoryRows, quarantineEntries, claims } = await findTraces(db, tenant)
   const unknown = await entriesWith(db, null)
-  await storeErasure(db, options.erasure, rows + quarantineEntries === 0)
+  await storeErasure(db, options.erasure, rows + directoryRows + quarantineEntries === 0)
   return [
     rows > 0 && `it has ${counted(rows, 'new row')} of the tenant. Stop the application from writing them`,
+    directoryRows > 0 &&
+      `it has ${counted(directoryRows, 'new directory row')} of the tenant. Stop the application from writing them`,
     quarantineEntries > 0 && 'its quarantine has new entries of the tenant',
     claims > 0 &&
       `it still has ${counted(claims, 'claim')} of unique values, which the owner's agent deletes. See: meridian status`,

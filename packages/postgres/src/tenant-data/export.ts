@@ -1,7 +1,7 @@
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import { formatTenant, MeridianError, messageOf } from '@meridian/topology'
+import { formatTenant, homeTenant, MeridianError, messageOf } from '@meridian/topology'
 import type { Client } from 'pg'
 import copyStreams from 'pg-copy-streams'
 import { transaction, value } from '../db/connection.ts'
@@ -9,7 +9,7 @@ import type { Database } from '../db/connection.ts'
 import { readIdSequences } from '../streams/ids/id-sequences.ts'
 import { createFolder, CSV, Meter, PRIVATE_FILE, writeManifest } from './folder.ts'
 import type { Manifest, OnProgress } from './folder.ts'
-import { anyInstallation, columnList, readCopy, readTenantTables } from './tenant-rows.ts'
+import { anyInstallation, columnList, readCopy, readDirectoryRows, readTenantTables } from './tenant-rows.ts'
 import type { TenantTable } from './tenant-rows.ts'
 
 const COMPLETE_COPIES = new Set(['leading', 'retired', 'following', 'sealed', 'kept'])
@@ -25,7 +25,7 @@ export async function exportTenant(
   folder: string,
   onProgress: OnProgress,
 ): Promise<Manifest> {
-  const tables = await readTenantTables(db, tenant)
+  const tables = [...(await readTenantTables(db, tenant)), ...(await readDirectoryRows(db, tenant))]
   return transaction(db, async () => {
     await db.query('set transaction isolation level repeatable read, read only')
     // The locks precede the snapshot, to which a table would look empty after a migration has rewritten it.
@@ -48,15 +48,22 @@ export async function writeExport(
       'INVALID_ARGUMENT',
       `this database has no complete copy of tenant ${formatTenant(tenant)}. Export from the database that owned it at that time`,
     )
+  const { keyspace, keyType } = await anyInstallation(db)
+  const directory: readonly TenantTable[] = await readDirectoryRows(db, tenant)
+  if (directory.length > 0 && !COMPLETE_COPIES.has((await readCopy(db, homeTenant(keyType)))?.state ?? 'none'))
+    throw new MeridianError(
+      'INVALID_ARGUMENT',
+      'this database has no complete copy of the directory tables. Export when it has the global rows: meridian home show',
+    )
   await createFolder(folder)
-  const { keyspace } = await anyInstallation(db)
   const exportedAt = new Date().toISOString()
-  const all = await readTenantTables(db, tenant)
+  const all = [...(await readTenantTables(db, tenant)), ...directory]
   const tables: Manifest['tables'] = []
   for (const [at, table] of all.entries()) {
     const file = `${at + 1}-${table.name.replaceAll(/[^\w.]/g, '_')}.csv`
     const meter = new Meter(`exporting ${table.name} (${at + 1} of ${all.length})`, onProgress)
-    tables.push(await writeTable(db, table, folder, file, meter))
+    const written = await writeTable(db, table, folder, file, meter)
+    tables.push(directory.includes(table) ? { ...written, isDirectory: true } : written)
   }
   const sequences = await lastValues(db)
   return writeManifest(folder, {
@@ -78,7 +85,7 @@ async function writeTable(
   meter: Meter,
 ): Promise<Manifest['tables'][number]> {
   const copy = db.query(
-    copyStreams.to(`copy (select ${columnList(columns)} from ${table} where ${condition}) to stdout ${CSV}`),
+    copyStreams.to(`copy (select ${columnList(columns)} from ${table} r where ${condition}) to stdout ${CSV}`),
   )
   try {
     await pipeline(

@@ -30,6 +30,7 @@ const manifestContents = z.object({
       rows: z.number(),
       bytes: z.number(),
       sha256: z.string(),
+      isDirectory: z.literal(true).optional(),
     }),
   ),
   /** The last value of each sequence. */

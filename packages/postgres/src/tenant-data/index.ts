@@ -1,9 +1,11 @@
 // The entry point `@meridian/postgres/tenant-data`: the export, restore and erasure of one tenant.
 
 /** @internal */
+export { awaitGlobalRows } from './directory.ts'
+/** @internal */
 export { eraseTenant, findGlobalReferences, findTraces } from './erase.ts'
 /** @internal */
-export { readErasures, repeatErasuresIn } from './erasures.ts'
+export { readErasures, repeatDirectoryErasures, repeatErasuresIn } from './erasures.ts'
 /** @internal */
 export { exportTenant } from './export.ts'
 /** @internal */
@@ -11,4 +13,4 @@ export { readExport } from './folder.ts'
 /** @internal */
 export { advanceSequences, restoreTenant, stageExport } from './restore.ts'
 /** @internal */
-export { countRows, ownsTenant } from './tenant-rows.ts'
+export { countDirectoryRows, countRows, ownsTenant } from './tenant-rows.ts'

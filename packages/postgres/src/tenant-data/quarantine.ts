@@ -1,6 +1,7 @@
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { durably } from '../stored/durably.ts'
+import { readInstallation } from '../stored/installation.ts'
 import { tableFacts } from '../streams/lost/changes.ts'
 import type { Change } from '../streams/lost/changes.ts'
 import { keepLostCounts } from '../streams/lost/count-lost.ts'
@@ -9,22 +10,34 @@ import { scriptOf } from '../streams/lost/script.ts'
 
 // Removes an erased tenant's rows from the quarantine, the list of transactions that a failover has lost.
 
+/**
+ * SQL: the `change` has a row of the tenant $1, or of an unknown tenant if that is NULL. The list counts a directory row as a
+ * global row, so its values are read. If it belongs to the tenant of a parent row, that parent may be lost or erased too.
+ */
+const IS_OF_TENANT = `(change ->> 'tenant' is not distinct from $1 or change ->> 'newTenant' = $1 or exists (
+  select from json_to_recordset($2) d (schema text, name text, "column" text)
+  where (schema, name) = (change ->> 'schema', change ->> 'table') and case when "column" is null then $1 is null
+    else $1 in (change -> 'new' ->> "column", change -> 'old' ->> "column", change -> 'key' ->> "column") end))`
+
+const directoryOf = async (db: Database): Promise<string> =>
+  JSON.stringify((await readInstallation(db)).directory ?? [])
+
 /** The numbers of the entries with rows of a tenant. @param tenant null for rows whose tenant is unknown */
 export async function entriesWith(db: Database, tenant: string | null): Promise<string[]> {
-  const sql = `select distinct n from meridian.lost, json_array_elements(document::json -> 'changes') change
-    where change ->> 'tenant' is not distinct from $1 or change ->> 'newTenant' = $1`
-  return (await rows<{ n: string }>(db, sql, [tenant])).map(({ n }) => n)
+  const sql = `select distinct n from meridian.lost, json_array_elements(document::json -> 'changes') change where ${IS_OF_TENANT}`
+  return (await rows<{ n: string }>(db, sql, [tenant, await directoryOf(db)])).map(({ n }) => n)
 }
 
 /** The changes of other tenants in the same transactions stay, and so does the notice that a list is incomplete. */
 export async function eraseFromQuarantine(db: Database, tenant: string): Promise<void> {
   const tables = [...(await tableFacts(db)).values()]
   const erase = async (n: string): Promise<unknown> => {
-    const sql = 'select id, document::json from meridian.lost where n = $1 for update'
-    const [entry] = await rows<{ id: string; document: { changes: Change[]; places?: number[] } }>(db, sql, [n])
+    const sql = `select id, document::json, array(select ${IS_OF_TENANT} is not true
+      from json_array_elements(document::json -> 'changes') change) as stays from meridian.lost where n = $3 for update`
+    type Entry = { id: string; document: { changes: Change[]; places?: number[] }; stays: boolean[] }
+    const [entry] = await rows<Entry>(db, sql, [tenant, await directoryOf(db), n])
     if (entry === undefined) return undefined
-    const { id, document } = entry
-    const stays = document.changes.map((change) => change.tenant !== tenant && change.newTenant !== tenant)
+    const { id, document, stays } = entry
     const changes = document.changes.filter((_, at) => stays[at])
     await keepLostCounts(db, 'n = $1', n)
     if (changes.length === 0 && id !== UNLISTED) return db.query('delete from meridian.lost where n = $1', [n])

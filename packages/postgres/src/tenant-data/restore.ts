@@ -8,13 +8,14 @@ import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { HASH_KEY } from '../stored/claims/claim-sql.ts'
 import { jump, readIdSequences, skipValues, stepsTo, whyStuck } from '../streams/ids/id-sequences.ts'
+import { awaitGlobalRows } from './directory.ts'
 import { writeExport } from './export.ts'
 import { CSV, Meter } from './folder.ts'
 import type { Manifest, OnProgress } from './folder.ts'
 import { asSoleWriter } from './sole-writer.ts'
 import type { Waiting } from './sole-writer.ts'
-import { columnList, countRows, readTenantTables } from './tenant-rows.ts'
-import type { TenantTable } from './tenant-rows.ts'
+import { columnList, countRows, readDirectoryRows, readTenantTables } from './tenant-rows.ts'
+import type { DirectoryRows, TenantTable } from './tenant-rows.ts'
 import { checkUniqueKeys } from './unique-keys.ts'
 import type { OtherDatabases } from './unique-keys.ts'
 
@@ -26,6 +27,10 @@ const refusal = (text: string): MeridianError => new MeridianError('INVALID_ARGU
 const stagedName = ({ tables }: Manifest, table: string): string =>
   `pg_temp.meridian_staged_${tables.findIndex(({ name }) => name === table)}`
 
+/** The directory tables that an export has. One that it lacks may have been a global table then, and is left as it is. */
+const exportedDirectory = async (db: Database, { tenant, tables }: Manifest): Promise<DirectoryRows[]> =>
+  (await readDirectoryRows(db, tenant)).filter((table) => tables.some(({ name }) => name === table.name))
+
 /** @throws MeridianError INVALID_ARGUMENT if the export has another schema, or rows of another tenant */
 export async function stageExport(
   db: Client,
@@ -33,10 +38,10 @@ export async function stageExport(
   manifest: Manifest,
   onProgress: OnProgress,
 ): Promise<void> {
-  const tables = await readTenantTables(db, manifest.tenant)
+  const tables = [...(await readTenantTables(db, manifest.tenant)), ...(await exportedDirectory(db, manifest))]
   await checkSchema(db, manifest, tables)
   for (const { name, file, columns, sha256 } of manifest.tables) {
-    const { table, condition } = tables.find((each) => each.name === name) as TenantTable
+    const { table, tenantColumn, condition } = tables.find((each) => each.name === name) as TenantTable
     const staged = stagedName(manifest, name)
     await db.query(`create table ${staged} as select ${columnList(columns)} from ${table} with no data`)
     const meter = new Meter(`loading ${name}`, onProgress)
@@ -49,7 +54,11 @@ export async function stageExport(
       },
     )
     if (meter.sha256() !== sha256) throw refusal(`${file} changed while it was read`)
-    if (await value(db, `select exists (select from ${staged} where ${condition} is not true)`))
+    // A row that belongs to the tenant of its parent can be judged only once that parent is restored.
+    if (
+      tenantColumn !== '' &&
+      (await value(db, `select exists (select from ${staged} r where ${condition} is not true)`))
+    )
       throw refusal(`${file} has rows of another tenant`)
     await db.query(`analyze ${staged}`)
   }
@@ -93,6 +102,8 @@ interface RestoreOptions extends Waiting {
   readonly onProgress: OnProgress
   /** Where the unique values are checked. Without them, this database must own all tenants. */
   readonly others?: OtherDatabases
+  /** The database that writes the directory rows. The default is this one. */
+  readonly home?: Database | undefined
 }
 
 const NO_OTHERS: OtherDatabases = { reached: new Map(), unreached: new Map(), isRestricted: false }
@@ -101,14 +112,19 @@ const NO_OTHERS: OtherDatabases = { reached: new Map(), unreached: new Map(), is
 export type RowChanges = Record<'inserted' | 'updated' | 'deleted', number>
 
 /** Call it on the connection of {@link stageExport}, at the tenant's owner. */
-export function restoreTenant(db: Client, manifest: Manifest, options: RestoreOptions): Promise<RowChanges> {
+export async function restoreTenant(db: Client, manifest: Manifest, options: RestoreOptions): Promise<RowChanges> {
   const { tenant } = manifest
-  const { saveTo, onProgress, others = NO_OTHERS } = options
+  const { saveTo, onProgress, others = NO_OTHERS, home = db } = options
+  const wanted = (await exportedDirectory(db, manifest)).map((table) => ({
+    ...table,
+    staged: stagedName(manifest, table.name),
+  }))
+  const directory = { tables: wanted, home, databases: [...others.reached.values()] }
   onProgress("waiting for the tenant's transactions")
-  return asSoleWriter(db, tenant, ['insert', 'update', 'delete'], options, async (tables) => {
+  const restore = async (tables: readonly TenantTable[]): Promise<RowChanges> => {
     if (await value(db, 'select true from meridian.erased_tenant where tenant = $1', [tenant]))
       throw refusal(`tenant ${formatTenant(tenant)} was erased, so it cannot be restored`)
-    await checkSchema(db, manifest, tables)
+    await checkSchema(db, manifest, [...tables, ...(await exportedDirectory(db, manifest))])
     if (saveTo !== undefined) await writeExport(db, tenant, saveTo, onProgress)
     const changes = { inserted: 0, updated: 0, deleted: 0 }
     for (const [at, table] of tables.entries()) {
@@ -120,13 +136,24 @@ export function restoreTenant(db: Client, manifest: Manifest, options: RestoreOp
     await checkUniqueKeys(db, tables, others)
     onProgress('checking the rows and their foreign keys')
     const counts = await countRows(db, tenant)
-    const wrong = manifest.tables.find((each) => counts.get(each.name) !== each.rows)
+    const wrong = manifest.tables.find((each) => counts.has(each.name) && counts.get(each.name) !== each.rows)
     if (wrong !== undefined)
       throw refusal(
         `${wrong.name} would have ${counts.get(wrong.name)} rows, and the export has ${wrong.rows}. Check it for duplicate keys`,
       )
     return changes
-  })
+  }
+  const { result, changes } = await asSoleWriter(
+    db,
+    tenant,
+    ['insert', 'update', 'delete'],
+    { ...options, directory },
+    restore,
+  )
+  for (const change of changes) result[change.old === null ? 'inserted' : change.new === null ? 'deleted' : 'updated']++
+  // The rows have committed, so a copy that is late is no failure.
+  if (changes.length > 0) await awaitGlobalRows(db, home, options).catch(() => false)
+  return result
 }
 
 /**

@@ -1,10 +1,20 @@
 import { pollUntil, systemClock } from '@meridian/loop'
-import { codeOf, MeridianError, messageOf } from '@meridian/topology'
+import { codeOf, homeTenant, MeridianError, messageOf } from '@meridian/topology'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { keySql } from '../db/keys.ts'
 import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, SHARED_LOCKS, tenantLockSql } from '../stored/fence/locks.ts'
 import { readInstallation } from '../stored/installation.ts'
+import {
+  applyChanges,
+  awaitGlobalRows,
+  checkDirectoryCounts,
+  planChanges,
+  readPresentRows,
+  tryChanges,
+} from './directory.ts'
+import type { PresentRows, RowChange, WantedRows } from './directory.ts'
+import { readGlobalKeys, skipInReplay, watchGlobalKeys } from './global-keys.ts'
 import { readTenantTables } from './tenant-rows.ts'
 import type { TenantTable } from './tenant-rows.ts'
 import { watchUnvalidatedKeys } from './unvalidated-keys.ts'
@@ -14,6 +24,9 @@ import { watchUnvalidatedKeys } from './unvalidated-keys.ts'
 //
 // Every writer holds one of the fence's advisory locks in shared mode (`fence/locks.ts`), so this transaction takes them
 // exclusively. Writers of the tenant then get SQLSTATE 40001. Those of very many tenants wait, and all others go on.
+//
+// If another database is the home, a second transaction there writes the tenant's directory rows. Both make all their checks
+// before either commits. The home commits first, because a repeated command needs the tenant's rows to find its directory rows.
 
 /** The lock of the whole fence is keyed by its version, so the next versions are locked in advance. */
 const VERSIONS_AHEAD = 32
@@ -26,32 +39,71 @@ export interface Waiting {
   readonly signal: AbortSignal
 }
 
+/** The directory rows that a command writes together with the tenant. */
+export interface DirectoryWrite {
+  readonly tables: readonly WantedRows[]
+  /** The database that writes the global rows. It may be the tenant's owner. */
+  readonly home: Database
+  /** All databases that answer. */
+  readonly databases: readonly Database[]
+}
+
 /**
  * Runs `work` in replica mode, so that no trigger or cascade of the application fires, and tables may be written in any order.
  * The foreign keys, the ownership and the lease are checked at the commit.
+ *
+ * @returns the result of `work`, and the changes of the directory rows
  */
 export async function asSoleWriter<T>(
   db: Database,
   tenant: string,
   operations: readonly ('insert' | 'update' | 'delete')[],
-  waiting: Waiting,
+  waiting: Waiting & { readonly directory?: DirectoryWrite | undefined },
   work: (tables: readonly TenantTable[]) => Promise<T>,
-): Promise<T> {
-  let isCommitting = false
-  const write = async (): Promise<T> => {
+): Promise<{ result: T; changes: readonly RowChange[] }> {
+  const { tables: wanted = [], home = db, databases = [] } = waiting.directory ?? {}
+  const settings = {
+    session_replication_role: 'replica',
+    lock_timeout: String(waiting.waitMs),
+    // A command that is cut off must not keep the tenant locked.
+    idle_in_transaction_session_timeout: '1min',
+  }
+  const admit = (at: Database, tables: readonly TenantTable[], whose: string): Promise<unknown> =>
+    at.query('select meridian.replay(t, o, array[$3]) from unnest($1::regclass[]) t, unnest($2::text[]) o', [
+      tables.map(({ table }) => table),
+      operations,
+      whose,
+    ])
+  let committing: 'owner' | 'home' | undefined
+  const write = async (): Promise<{ result: T; changes: readonly RowChange[] }> => {
     const isStillAlone = await lockTenant(db, tenant, waiting)
+    if (wanted.length > 0 && !(await awaitGlobalRows(db, home, waiting)))
+      throw busy("the tenant's owner has not received the latest directory rows from the home")
     for (const { table } of await readTenantTables(db, tenant))
       await db.query(`lock table ${table} in row exclusive mode`)
     const tables = await readTenantTables(db, tenant)
-    await db.query('select meridian.replay(t, o, array[$3]) from unnest($1::regclass[]) t, unnest($2::text[]) o', [
-      tables.map(({ table }) => table),
-      operations,
-      tenant,
-    ])
+    await admit(db, tables, tenant)
     const before = await countForeignReferences(db, tenant)
     const checkUnvalidatedKeys = await watchUnvalidatedKeys(db, tenant)
+    const [keys, others] = [await readGlobalKeys(db), databases.filter((other) => other !== db)]
+    await skipInReplay(db, keys)
+    const checkGlobalKeys = await watchGlobalKeys(db, tenant, keys, [...tables, ...wanted], others)
+    const present: PresentRows = new Map(wanted.map((table) => [table, new Map()]))
+    await readPresentRows(db, present)
+
     const result = await work(tables)
+    // An interrupted restore has left directory rows whose parents have come back only now.
+    await readPresentRows(db, present)
+    const planned = await planChanges(db, present)
+    const globalRows = homeTenant((await readInstallation(db)).keyType)
+    const isTrial = planned.length > 0 && home !== db
+    if (isTrial) await db.query('savepoint trial')
+    else if (planned.length > 0) await admit(db, wanted, globalRows)
+    const changes = planned.length > 0 ? await tryChanges(db, planned) : []
+    await checkDirectoryCounts(db, wanted)
     await checkUnvalidatedKeys()
+    await checkGlobalKeys()
+    if (isTrial) await db.query('rollback to trial')
     for (const [key, count] of await countForeignReferences(db, tenant))
       if (count < (before.get(key) ?? 0))
         throw new MeridianError(
@@ -60,26 +112,35 @@ export async function asSoleWriter<T>(
         )
     // The foreign keys take long to check, so that comes before the last look at the locks.
     await db.query('set constraints pg_temp.constraints immediate')
-    if (!(await isStillAlone())) throw busy('the range of the tenant changed meanwhile')
-    isCommitting = true
-    return result
+    const beginCommit = async (): Promise<void> => {
+      if (!(await isStillAlone())) throw busy('the range of the tenant changed meanwhile')
+      committing = isTrial ? 'home' : 'owner'
+    }
+    const writeAtHome = async (): Promise<void> => {
+      await admit(home, wanted, globalRows)
+      await skipInReplay(home, keys)
+      await applyChanges(home, changes)
+      await home.query('set constraints pg_temp.constraints immediate')
+      await beginCommit()
+    }
+    await (isTrial ? transaction(home, writeAtHome, settings) : beginCommit())
+    return { result, changes }
   }
   try {
-    return await transaction(db, write, {
-      session_replication_role: 'replica',
-      lock_timeout: String(waiting.waitMs),
-      // A command that is cut off must not keep the tenant locked.
-      idle_in_transaction_session_timeout: '1min',
-    })
+    return await transaction(db, write, settings)
   } catch (error) {
-    throw explained(error, isCommitting)
+    if (committing !== 'home') throw explained(error, committing === 'owner')
+    throw new MeridianError(
+      'UNAVAILABLE',
+      `the commit was not confirmed: ${messageOf(error)}. The tenant may have its new directory rows and its old other rows. Run the command again`,
+    )
   }
 }
 
 function explained(error: unknown, isCommitting: boolean): unknown {
   if (error instanceof MeridianError) return error
   const [code, text] = [String(codeOf(error)), messageOf(error).replace(/^meridian: /, '')]
-  if (code === '40001') return busy(`the tenant is moving, or its database takes no writes (${text})`)
+  if (code === '40001') return busy(`the tenant or the home is moving, or its database takes no writes (${text})`)
   if (code === '55P03' || code === '40P01') return busy('another transaction holds locks of the tenant')
   if (code.startsWith('23'))
     return new MeridianError(

@@ -1,9 +1,13 @@
 import { spanOfTenant } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { keySql } from '../db/keys.ts'
+import { keySql, NO_TENANT } from '../db/keys.ts'
 import { ownRowsOf } from '../db/own-rows.ts'
-import { formatTable, quoteName, quoteTable } from '../db/quoting.ts'
+import { formatTable, quoteName, quoteTable, quoteText } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import { isSame } from '../setup/catalog.ts'
+import { readDirectory } from '../setup/children/find-directory.ts'
+import { exactly } from '../stored/fence/admit-sql.ts'
 import { findInstallation, readInstallation } from '../stored/installation.ts'
 import type { Installation } from '../stored/installation.ts'
 import type { Copy } from '../stored/state.ts'
@@ -17,10 +21,15 @@ export interface TenantTable {
   /** The quoted name. */
   readonly table: string
   readonly tenantColumn: string
-  /** SQL that is true for the tenant's rows. */
+  /** SQL that is true for the tenant's rows. For a directory table, it needs the alias `r`. */
   readonly condition: string
   /** The columns that are not generated. */
   readonly columns: readonly Column[]
+}
+
+/** One tenant's part of a directory table. `tenantColumn` is empty if its rows belong to the tenant of a parent row. */
+export interface DirectoryRows extends TenantTable {
+  readonly listed: QualifiedName
 }
 
 interface Column {
@@ -43,11 +52,15 @@ where attnum > 0 and not attisdropped and attgenerated = '' order by attnum`
 export const anyInstallation = async (db: Database): Promise<Installation> =>
   (await findInstallation(db)) ?? readInstallation(db)
 
+async function readColumns(db: Database, tables: readonly QualifiedName[]): Promise<Map<string, Column[]>> {
+  const found = await rows<Column & { relation: string }>(db, COLUMNS, [tables.map(quoteTable)])
+  return Map.groupBy(found, ({ relation }) => relation)
+}
+
 export async function readTenantTables(db: Database, tenant: string): Promise<TenantTable[]> {
   const { keyType, tables } = await anyInstallation(db)
   const rowsOf = ownRowsOf(keyType, [spanOfTenant(keyType, tenant)])
-  const found = await rows<Column & { relation: string }>(db, COLUMNS, [tables.map(quoteTable)])
-  const columns = Map.groupBy(found, ({ relation }) => relation)
+  const columns = await readColumns(db, tables)
   return tables.map((table) => ({
     name: formatTable(table),
     table: quoteTable(table),
@@ -57,23 +70,49 @@ export async function readTenantTables(db: Database, tenant: string): Promise<Te
   }))
 }
 
+/** Parents come before their children. A row whose parent is a tenant's row is found only where that row is. */
+export async function readDirectoryRows(db: Database, tenant: string): Promise<DirectoryRows[]> {
+  const installation = await anyInstallation(db)
+  const { keyType, directory = [] } = installation
+  if (directory.length === 0) return []
+  const [columns, literal] = [await readColumns(db, directory), `${quoteText(tenant)}::${keyType}`]
+  return (await readDirectory(db, installation)).map(({ schema, name, tenantSql }) => {
+    const listed = { schema, name }
+    const tenantColumn = directory.find((each) => isSame(each, listed))?.column ?? NO_TENANT
+    return {
+      listed,
+      name: formatTable(listed),
+      table: quoteTable(listed),
+      tenantColumn,
+      condition: `(${tenantSql('r')}::${keyType}${exactly(keyType)} = ${literal})`,
+      columns: columns.get(quoteTable(listed)) ?? [],
+    }
+  })
+}
+
 /** @param prefix an alias with its dot */
 export const columnList = (columns: readonly { readonly name: string }[], prefix = ''): string =>
   columns.map(({ name }) => prefix + quoteName(name)).join(', ')
 
 /** Counts the tenant's rows, by the name of their table. */
-export async function countRows(db: Database, tenant: string): Promise<Map<string, number>> {
+async function countIn(db: Database, tables: readonly TenantTable[]): Promise<Map<string, number>> {
   const counts = new Map<string, number>()
-  for (const { name, table, condition } of await readTenantTables(db, tenant))
-    counts.set(name, Number(await value(db, `select count(*) from ${table} where ${condition}`)))
+  for (const { name, table, condition } of tables)
+    counts.set(name, Number(await value(db, `select count(*) from ${table} r where ${condition}`)))
   return counts
 }
+
+export const countRows = async (db: Database, tenant: string): Promise<Map<string, number>> =>
+  countIn(db, await readTenantTables(db, tenant))
+
+export const countDirectoryRows = async (db: Database, tenant: string): Promise<Map<string, number>> =>
+  countIn(db, await readDirectoryRows(db, tenant))
 
 /** Deletes the tenant's rows, and returns their number. The transaction must be in replica mode. */
 export async function deleteTenantRows(db: Database, tables: readonly TenantTable[]): Promise<number> {
   let count = 0
   for (const { table, condition } of tables)
-    count += (await db.query(`delete from ${table} where ${condition}`)).rowCount ?? 0
+    count += (await db.query(`delete from ${table} r where ${condition}`)).rowCount ?? 0
   return count
 }
 

@@ -47,10 +47,18 @@ export function runRejoin(context: CommandContext, named: readonly string[], opt
     if (options.all) return rejoinAll(context, databases, options)
     await using stack = new AsyncDisposableStack()
     const erase = async (client: MeridianClient | undefined, isDryRun: boolean) => {
+      const installed = await Promise.all(
+        databases.values().map(async (db) => ({ db, ...(await readInstallation(db)) })),
+      )
       const found = await Promise.all(
-        databases
-          .values()
-          .map(async (db) => repeatErasures(client, (await readInstallation(db)).keyspace, [db], { dryRun: isDryRun })),
+        [...Map.groupBy(installed, ({ keyspace }) => keyspace)].map(([keyspace, some]) =>
+          repeatErasures(
+            client,
+            keyspace,
+            some.map(({ db }) => db),
+            { dryRun: isDryRun },
+          ),
+        ),
       )
       return { client, erasures: found.flat() }
     }

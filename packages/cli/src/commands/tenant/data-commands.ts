@@ -34,7 +34,7 @@ export function addTenantDataCommands(group: Command): void {
     group,
     'export',
     "Write a tenant's rows into a folder.",
-    'Writes a CSV file for each tenant table, from one snapshot, while the tenant writes. Global rows are left out. It asks if the tenant has a residency rule.',
+    'Writes a CSV file for each tenant table and directory table, from one snapshot, while the tenant writes. Other global rows are left out. It asks if the tenant has a residency rule.',
   )
     .argument('<folder>', 'a new or empty folder')
     .option('--from <url>', "read this database, such as the clone of a backup; default: the owner's")

@@ -1,9 +1,15 @@
 import { formatTable, readInstallation } from '@meridian/postgres'
 import type { Installation, QualifiedName } from '@meridian/postgres'
-import { eraseTenant, findGlobalReferences, findTraces } from '@meridian/postgres/tenant-data'
+import {
+  awaitGlobalRows,
+  countDirectoryRows,
+  eraseTenant,
+  findGlobalReferences,
+  findTraces,
+} from '@meridian/postgres/tenant-data'
 import { EXIT_CODES, TenantDataServiceDefinition } from '@meridian/protocol'
 import type { RecordErasureResponse } from '@meridian/protocol'
-import { counted } from '@meridian/topology'
+import { counted, MeridianError } from '@meridian/topology'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
 import { persistently } from '../../change/following.ts'
 import { callOptions } from '../../change/range-results.ts'
@@ -28,14 +34,23 @@ export function runErase(context: CommandContext, path: TenantPath, options: Pla
           .recordErasure({ keyspace, tenant, validateOnly: false, done: false, ...step }),
       )
     await record({ validateOnly: true })
-    const { databases, unreached, owner } = await openDatabases(context, located, options)
+    const { databases, unreached, owner, findHome } = await openDatabases(context, located, options)
+    const installation = await readInstallation(owner)
+    const home = installation.directory === undefined ? undefined : await findHome()
+    const waiting = { waitMs: options.wait, signal }
+    if (home !== undefined && !(await awaitGlobalRows(owner, home, waiting)))
+      throw new MeridianError(
+        'UNAVAILABLE',
+        `the owner of ${name} has not received the latest directory rows from the home. Nothing was changed. See: meridian replication list`,
+      )
+    const directory = [...(await countDirectoryRows(owner, tenant))].map(([table, rows]) => ({ table, rows }))
     const found = await Promise.all(
       [...databases].map(async ([database, db]) => ({ database, ...(await findTraces(db, tenant)) })),
     )
     const unchecked = [...unreached].map(([database, problem]) => ({ database, problem }))
-    const remains = remainsOf(await readInstallation(owner))
-    const globalReferences = await findGlobalReferences(databases.values(), tenant)
-    const plan = { keyspace, tenant, dryRun, found, globalReferences, remains }
+    const remains = remainsOf(installation)
+    const globalReferences = await findGlobalReferences(databases.values(), owner, tenant)
+    const plan = { keyspace, tenant, dryRun, found, directory, globalReferences, remains }
     const lines = [
       `Erase ${name}:`,
       ...found.map(
@@ -43,18 +58,21 @@ export function runErase(context: CommandContext, path: TenantPath, options: Pla
           `  ${database}: ${counted(rows, 'row')} in ${counted(tables, 'table')}, ${counted(claims, 'claim')}, ${quarantineEntries} in quarantine`,
       ),
       ...unchecked.map(({ database, problem }) => `  ${database}: unknown: ${problem}`),
+      ...directory
+        .filter(({ rows }) => rows > 0)
+        .map(({ table, rows }) => `  every region: ${counted(rows, 'row')} of the directory table ${table}`),
       ...globalReferences.map(
         ({ table, rows }) =>
           `  every region: ${counted(rows, 'global row')} of ${table} with a foreign key to its rows`,
       ),
     ]
     if (!terminal.json) terminal.printAll(lines.map(printable))
-    if (!located.erased && sum(found.map(({ rows }) => rows)) === 0)
+    if (!located.erased && sum([...found, ...directory].map(({ rows }) => rows)) === 0)
       terminal.note('warning: the tenant has no rows. Check its spelling')
     // Without their parents, nothing would show any more that these rows belong to the tenant.
     if (globalReferences.length > 0) {
       context.exitWith(EXIT_CODES.findings)
-      const verdict = `${name} ${dryRun ? 'would NOT be' : 'is NOT'} erased, because these global rows would remain in every region. Nothing was changed. Delete them, or set their foreign keys to NULL, and run the command again.`
+      const verdict = `${name} ${dryRun ? 'would NOT be' : 'is NOT'} erased, because these global rows would remain in every region. Nothing was changed. Delete them, set their foreign keys to NULL, or give them their tenant with meridian schema kind. Then run the command again.`
       return terminal.show(
         () => ({ ...plan, complete: false, checked: [], clean: [], unfinished: unchecked }),
         () => [printable(verdict)],
@@ -72,7 +90,7 @@ export function runErase(context: CommandContext, path: TenantPath, options: Pla
     // The record comes first, so that no restore can undo what an interrupted command has deleted.
     const erasure = { tenant, erasedMs: (await record({})).erasedMs }
     const onProgress = (text: string): void => terminal.progress(text)
-    const problems = await eraseTenant({ databases, owner, erasure, waitMs: options.wait, signal, onProgress }).catch(
+    const problems = await eraseTenant({ databases, owner, home, erasure, ...waiting, onProgress }).catch(
       (error: unknown) => {
         terminal.note(`the erasure of ${name} is recorded, but not finished`)
         throw error
@@ -83,14 +101,15 @@ export function runErase(context: CommandContext, path: TenantPath, options: Pla
       ...unchecked,
       ...[...problems].flatMap(([database, all]) => all.map((problem) => ({ database, problem }))),
     ]
+    const checked = home === undefined ? CHECKED : CHECKED.toSpliced(1, 0, 'directory tables')
     const complete = unfinished.length === 0
     if (complete) await record({ done: true })
     else context.exitWith(EXIT_CODES.findings)
     terminal.show(
-      () => ({ ...plan, complete, checked: CHECKED, clean, unfinished }),
+      () => ({ ...plan, complete, checked, clean, unfinished }),
       () =>
         [
-          ...clean.map((database) => `${database} is clean: ${CHECKED.join(', ')}.`),
+          ...clean.map((database) => `${database} is clean: ${checked.join(', ')}.`),
           ...unfinished.map(({ database, problem }) => `${database} is NOT finished: ${problem}`),
           'Data of the tenant may remain in:',
           ...remains.map((place) => `  ${place}`),
@@ -103,11 +122,14 @@ export function runErase(context: CommandContext, path: TenantPath, options: Pla
 }
 
 /** The places that an erasure does not search. */
-function remainsOf({ global = [], shared, local = [] }: Installation): string[] {
+function remainsOf({ global = [], directory = [], shared, local = [] }: Installation): string[] {
   const listed = (kind: string, tables: readonly QualifiedName[]): string[] =>
     tables.length === 0 ? [] : [`${kind} tables: ${tables.map(formatTable).join(', ')}`]
   return [
-    ...listed('global', global),
+    ...listed(
+      'global',
+      global.filter((table) => !directory.some((each) => formatTable(each) === formatTable(table))),
+    ),
     ...listed('shared', shared),
     ...listed('local', local),
     'rows without a tenant that have no foreign key to its rows, unlisted tables, and large objects',

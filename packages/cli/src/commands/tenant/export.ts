@@ -1,4 +1,5 @@
-import { exportTenant } from '@meridian/postgres/tenant-data'
+import { readInstallation } from '@meridian/postgres'
+import { awaitGlobalRows, exportTenant } from '@meridian/postgres/tenant-data'
 import { counted } from '@meridian/topology'
 import { confirm } from '../../input/confirm.ts'
 import { printable } from '../../print/printable.ts'
@@ -18,16 +19,22 @@ export function runExport(
   folder: string,
   options: ExportOptions,
 ): Promise<void> {
-  const { terminal } = context
+  const { terminal, signal } = context
   const { from, yes = false } = options
   return withTenant(context, path, options, async (located) => {
     const { name, tenant } = located
     const warning = residencyWarning(located, folder)
     if (warning !== '') await confirm(context, yes, warning, 'export')
-    const db =
-      from === undefined
-        ? (await openDatabases(context, located, options)).owner
-        : await located.open(typedAddress(context, from))
+    const live = from === undefined ? await openDatabases(context, located, options) : undefined
+    const db = live?.owner ?? (await located.open(typedAddress(context, from ?? '')))
+    // An export must also be possible while the home is down.
+    const hasLatestDirectory =
+      live === undefined ||
+      (await readInstallation(db)).directory === undefined ||
+      (await live
+        .findHome()
+        .then((home) => awaitGlobalRows(db, home, { waitMs: options.wait, signal }))
+        .catch(() => false))
     const manifest = await exportTenant(db, tenant, folder, (text) => terminal.progress(text))
     const rows = sum(manifest.tables.map((table) => table.rows))
     terminal.show(
@@ -41,6 +48,10 @@ export function runExport(
     if (rows === 0) terminal.note('warning: the tenant has no rows in this database. Check its spelling')
     if (!manifest.fromOwner)
       terminal.note("warning: this database did not own the tenant, so it may lack the owner's last writes")
+    if (!hasLatestDirectory)
+      terminal.note(
+        "warning: the owner has not caught up with the home, so the export may lack the directory's last writes",
+      )
     if (located.erased) terminal.note(`warning: ${name} was erased, so this export cannot be restored`)
   })
 }

@@ -1,6 +1,6 @@
 import type { MeridianClient } from '@meridian/client'
 import type { Database } from '@meridian/postgres'
-import { readErasures, repeatErasuresIn } from '@meridian/postgres/tenant-data'
+import { readErasures, repeatDirectoryErasures, repeatErasuresIn } from '@meridian/postgres/tenant-data'
 import { TenantDataServiceDefinition } from '@meridian/protocol'
 
 const CALL = { timeoutMs: 30_000 }
@@ -32,10 +32,11 @@ export async function repeatErasures(
     latest.set(tenant, Math.max(erasedMs, latest.get(tenant) ?? 0))
   const erasures = [...latest].map(([tenant, erasedMs]) => ({ keyspace, tenant, erasedMs }))
 
+  const found = [await repeatDirectoryErasures(databases, erasures, dryRun)]
+  for (const db of databases) found.push(await repeatErasuresIn(db, erasures, dryRun))
   const counts = new Map<string, number>()
-  for (const db of databases)
-    for (const [tenant, rows] of await repeatErasuresIn(db, erasures, dryRun))
-      if (rows > 0) counts.set(tenant, rows + (counts.get(tenant) ?? 0))
+  for (const [tenant, rows] of found.flatMap((some) => [...some]))
+    if (rows > 0) counts.set(tenant, rows + (counts.get(tenant) ?? 0))
   for (const erasure of erasures)
     if (!dryRun && recorded.get(erasure.tenant) !== erasure.erasedMs)
       await service?.restoreErasures({ erasures: [erasure] })

@@ -1,5 +1,6 @@
 import {
   advanceSequences,
+  countDirectoryRows,
   countRows,
   readErasures,
   readExport,
@@ -33,7 +34,7 @@ export function runRestore(
   const onProgress = (text: string): void => terminal.progress(text)
   return withTenant(context, path, options, async (located) => {
     const { keyspace, tenant, name, calls } = located
-    const { databases, unreached, owner } = await openDatabases(context, located, options)
+    const { databases, unreached, owner, findHome } = await openDatabases(context, located, options)
     const manifest = await readExport(folder, onProgress)
     const { checksum, exportedAt } = manifest
     if (manifest.keyspace !== keyspace || manifest.tenant !== tenant)
@@ -54,7 +55,11 @@ export function runRestore(
         throw new MeridianError('INVALID_ARGUMENT', `${name} was erased, so it cannot be restored`)
     await stageExport(owner, folder, manifest, onProgress)
 
-    const counts = await countRows(owner, tenant)
+    const directory = await countDirectoryRows(owner, tenant)
+    // The export is from before these tables became directory tables.
+    const leftAsIs = [...directory.keys()].filter((table) => !manifest.tables.some((each) => each.name === table))
+    const home = directory.size > leftAsIs.length ? await findHome() : undefined
+    const counts = new Map([...(await countRows(owner, tenant)), ...directory])
     const tables = manifest.tables.map((table) => ({
       table: table.name,
       before: counts.get(table.name) ?? 0,
@@ -67,6 +72,7 @@ export function runRestore(
       exportedAt,
       dryRun,
       tables,
+      leftAsIs,
       unreached: [...unreached.keys()],
     }
     const lines = [
@@ -74,6 +80,7 @@ export function runRestore(
       ...tables
         .filter(({ before, after }) => before + after > 0)
         .map(({ table, before, after }) => `  ${table}: ${before} -> ${counted(after, 'row')}`),
+      ...leftAsIs.map((table) => `  ${table}: left as it is, because the export lacks this directory table`),
     ]
     if (!terminal.json) terminal.printAll(lines.map(printable))
     for (const [database, why] of unreached)
@@ -95,7 +102,14 @@ export function runRestore(
     for (const db of databases.values()) await advanceSequences(db, manifest)
     const reached = new Map([...databases].filter(([, db]) => db !== owner))
     const others = { reached, unreached, isRestricted: located.residency.length > 0 }
-    const changes = await restoreTenant(owner, manifest, { saveTo, others, waitMs: options.wait, signal, onProgress })
+    const changes = await restoreTenant(owner, manifest, {
+      saveTo,
+      others,
+      home,
+      waitMs: options.wait,
+      signal,
+      onProgress,
+    })
     terminal.show(
       () => ({ ...plan, ...changes }),
       () => [

@@ -8,7 +8,7 @@ import type { DatabaseAddress } from '@meridian/postgres'
 import { ownsTenant } from '@meridian/postgres/tenant-data'
 import { TenantDataServiceDefinition } from '@meridian/protocol'
 import type { LocateTenantResponse } from '@meridian/protocol'
-import { formatTenant, isMeridianError, MeridianError, messageOf, regionId } from '@meridian/topology'
+import { formatTenant, homeTenant, isMeridianError, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { persistently } from '../../change/following.ts'
 import { callOptions } from '../../change/range-results.ts'
@@ -101,6 +101,8 @@ interface TenantDatabases {
   /** The others, with the reason. */
   readonly unreached: ReadonlyMap<string, string>
   readonly owner: Client
+  /** Finds the database that writes the directory rows. @throws MeridianError UNAVAILABLE if none that answers does */
+  readonly findHome: () => Promise<Client>
 }
 
 /** @throws MeridianError UNAVAILABLE if none of the databases owns the tenant */
@@ -129,25 +131,31 @@ export async function openDatabases(
       unreached.set(agent ?? formatAddress(address), messageOf(error))
     }
   }
-  const findOwner = async (): Promise<Client | undefined> => {
-    for (const db of databases.values()) if (await ownsTenant(db, located.tenant)) return db
-    context.terminal.progress('waiting until a database takes writes of the tenant')
-    return undefined
+  const findWriter = async (tenant: string, what: string): Promise<Client> => {
+    const find = async (): Promise<Client | undefined> => {
+      for (const db of databases.values()) if (await ownsTenant(db, tenant)) return db
+      context.terminal.progress(`waiting until a database takes writes of ${what}`)
+      return undefined
+    }
+    const { clock, signal } = context
+    const writer = await pollUntil(find, Boolean, {
+      clock,
+      signal,
+      everyMs: 200,
+      // During a move, no database owns the tenant for a moment. Do not wait if the owner may be one that did not answer.
+      limitMs: unreached.size > 0 ? 0 : options.wait,
+    })
+    if (writer !== undefined) return writer
+    const reasons = [...unreached].map(([name, reason]) => `${name}: ${reason}. `).join('')
+    throw new MeridianError(
+      'UNAVAILABLE',
+      `no database that answers takes writes of ${what}. ${reasons}Nothing was changed. See: meridian status`,
+    )
   }
-  const { clock, signal } = context
-  const owner = await pollUntil(findOwner, Boolean, {
-    clock,
-    signal,
-    everyMs: 200,
-    // During a move, no database owns the tenant for a moment. Do not wait if the owner may be one that did not answer.
-    limitMs: unreached.size > 0 ? 0 : options.wait,
-  })
-  if (owner !== undefined) return { databases, unreached, owner }
-  const reasons = [...unreached].map(([name, reason]) => `${name}: ${reason}. `).join('')
-  throw new MeridianError(
-    'UNAVAILABLE',
-    `no database that answers takes writes of ${located.name}, which belongs to ${located.owner}. ${reasons}Nothing was changed. See: meridian status`,
-  )
+  const owner = await findWriter(located.tenant, `${located.name}, which belongs to ${located.owner}`)
+  const findHome = async (): Promise<Client> =>
+    findWriter(homeTenant((await readInstallation(owner)).keyType), 'the directory tables, which belong to the home')
+  return { databases, unreached, owner, findHome }
 }
 
 /**

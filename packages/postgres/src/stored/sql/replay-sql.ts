@@ -37,6 +37,7 @@ const HOME_TENANTS = (['bigint', 'uuid', 'text'] as const)
  * - `of_tenants` is the condition for the rows of these tenants. `meridian.listed_table` has each table's tenant column.
  * - After the delete of a global row, keys with NO ACTION or RESTRICT (`a`, `r`) are checked for all tenants. Other actions are
  *   carried out from the row's tombstone, the record of the delete that is replicated to all regions.
+ * - `meridian.skipped_keys` lists the foreign keys that `tenant restore` and `tenant erase` check by themselves.
  * - `operators` are the constraint's own. A unique index has none, and uses the equality of its operator class (strategy 3).
  */
 export const REPLAY_SQL = `
@@ -101,7 +102,9 @@ begin
         array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
           from unnest(coalesce(conpfeqop, conexclop)) with ordinality u (id, n) join pg_operator o on o.oid = id order by n) as operators
       from pg_constraint c where (conrelid = any(parts) or confrelid = any(parts)) and conparentid = 0 and convalidated
-        and (contype = 'f' or condeferrable and contype in ('p', 'u', 'x')) loop
+        and (contype = 'f' or condeferrable and contype in ('p', 'u', 'x'))
+        and not exists (select from jsonb_array_elements(nullif(current_setting('meridian.skipped_keys', true), '')::jsonb) skipped
+          where to_regclass(skipped ->> 0) = conrelid and skipped ->> 1 = conname) loop
     -- A row whose age is not above 0 was written since this transaction began.
     if k.contype = 'f' and (k.has_new or k.has_gone) then
       select format('select true from %s c where %s and (%L or age(c.xmin) <= 0) and num_nulls(%s) = 0 and not exists (select from %s p where %s %s)',

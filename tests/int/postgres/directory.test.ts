@@ -1,0 +1,226 @@
+import { join } from 'node:path'
+import { MeridianClient } from '@meridian/client'
+import { tempDir } from '@meridian/testkit'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { repeatErasures } from '../../../packages/cli/src/commands/tenant/repeat-erasures.ts'
+import { verify } from '../../../packages/postgres/src/index.ts'
+import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+import { restrictTenants } from '../../support/restricted-tenants.ts'
+
+// `us` is the home. Tenant 60 is restricted to it, and tenant 61 to `eu`. Each test continues from the one before.
+
+const servers = sharedServers(2)
+const stack = new AsyncDisposableStack()
+const MORE = `
+  create table orgs (id bigint primary key, slug text unique, loud text generated always as (upper(slug)) stored);
+  create table teams (tenant bigint not null references orgs, id int primary key, name text unique);
+  create table seats (team int references teams, person bigint references people, primary key (team, person));
+  create table events (tenant bigint not null references orgs, id int primary key, team int references teams);
+  create table domains (host text primary key, event int references events, hits int);
+  create table stars (id int primary key, event int references events on delete cascade, org bigint references orgs)`
+const DIRECTORY = [
+  { name: 'orgs', column: 'id' },
+  'teams',
+  { name: 'seats', via: 'team' },
+  { name: 'domains', via: 'event' },
+]
+const rowsOfTenant = (id: number): string => `
+  insert into orgs values (${id}, 'org ${id}'); insert into teams values (${id}, ${id}1, 'a ${id}'), (${id}, ${id}2, 'b ${id}');
+  insert into seats values (${id}1, 1); insert into events values (${id}, ${id}1, ${id}1); insert into domains values ('${id}.example', ${id}1);`
+let regions, inUs, inEu, folder
+
+const tenant = (line: string, exits = [0], sites = regions.sites) =>
+  regions.command(`tenant ${line} ${sites.map(({ database }) => `--database ${database.url()}`).join(' ')}`, exits)
+const directoryIn = async ({ sql }): Promise<string[]> => {
+  const all = ['orgs', 'teams', 'seats', 'domains'].map((table) => `select t::text from ${table} t`).join(' union all ')
+  return (await sql(`${all} order by 1`)).map(({ t }) => t)
+}
+const verified = async () => {
+  const databases = await Promise.all(regions.sites.map(async ({ name, database }) => [name, await database.connect()]))
+  const { orphans, unchecked, comparisons } = await verify(new Map(databases), { lagMsMax: 100_000 })
+  await Promise.all(databases.map(([, db]) => db.end()))
+  const different = comparisons.flatMap((each) => each.different)
+  return [...orphans.map(({ table, key }) => `${table} ${key}`), ...unchecked, ...different]
+}
+
+beforeAll(async () => {
+  const started = await startReading(stack, servers, {
+    database: 'directory',
+    schema: `${SCHEMA}; ${MORE}`,
+    tables: ['accounts', 'members', 'events'],
+    global: ['people', 'stars'],
+    directory: DIRECTORY,
+  })
+  regions = started.regions
+  inUs = started.connect
+  inEu = (await started.startProxy('eu')).connect
+  folder = stack.use(await tempDir('directory-')).path
+  await regions.us.sql([59, 60, 61].map(rowsOfTenant).join(''))
+}, 400_000)
+afterAll(() => stack.disposeAsync())
+
+it('names the directory tables and their columns, before and after a restriction', async () => {
+  const directory = {
+    regions: ['us'],
+    tables: [
+      { table: 'domains', columns: ['host', 'event', 'hits'] },
+      { table: 'orgs', columns: ['id', 'slug', 'loud'] },
+      { table: 'seats', columns: ['team', 'person'] },
+      { table: 'teams', columns: ['tenant', 'id', 'name'] },
+    ],
+  }
+  await restrictTenants(regions, { us: 60, eu: 61 })
+
+  expect(JSON.parse(await regions.command('residency report --restricted --json'))).toMatchObject({
+    metExceptDirectory: 2,
+    ranges: [{ directory: { ...directory, regions: ['eu'] } }, { state: 'met', directory }],
+  })
+  const text = await regions.command('residency report --restricted')
+  expect(text).toMatch(/directory: seats of shop is also in eu, us, with the columns team, person/)
+  expect(text).toMatch(/2 ranges with a rule: 2 met except for directory tables, 0 violated/)
+  expect(text).not.toMatch(/\bmet\b(?! except)/)
+  expect(await verified()).toEqual([])
+})
+
+it("lets a global row refer to a restricted tenant's row, from any region", async () => {
+  const [us, eu] = [await inUs(), await inEu()]
+  await us.query(`insert into domains values ('from us', 611)`)
+  await eu.query(`insert into domains values ('from eu', 611)`)
+  await eu.query(`insert into domains values ('to us', 601)`)
+  await us.query(`update domains set event = 611 where host = 'to us'`)
+  // PostgreSQL checks an unchanged key again if the transaction has written the row before.
+  await us.query('begin')
+  for (const hits of [1, 2]) await us.query(`update domains set hits = $1 where host = 'from us'`, [hits])
+  await us.query('commit')
+  for (const client of [us, eu])
+    await expect(client.query(`insert into domains values ('nowhere', 7)`)).rejects.toMatchObject({ code: '23503' })
+  expect(await regions.us.sql('select count(*), max(hits) from domains where event = 611')).toEqual([
+    { count: '4', max: 2 },
+  ])
+  await expect(eu.query('delete from events where tenant = 61')).rejects.toMatchObject({ code: '23503' })
+
+  await eu.query('insert into events values (61, 612)')
+  await us.query('insert into stars values (1, 612)')
+  await eu.query('delete from events where tenant = 61 and id = 612')
+  expect(await regions.us.sql('table stars')).toEqual([])
+  expect(await verified()).toEqual([])
+  await us.query(`delete from domains where host !~ 'example'`)
+})
+
+it.each(['read committed', 'repeatable read'])(
+  'makes a delete wait for a reference that is on its way back from the home: %s',
+  async (isolation) => {
+    const [writer, deleter] = [await inEu(), await regions.eu.database.session()]
+    await regions.eu.sql('insert into events values (61, 613) on conflict do nothing')
+    await writer.query('begin')
+    await writer.query(`insert into domains values ('raced', 613)`)
+    const deleted = deleter.query(`begin isolation level ${isolation}; delete from events where id = 613; commit`).then(
+      () => 'deleted',
+      ({ code }) => code,
+    )
+    const waiting = `select from pg_locks where not granted and locktype = 'transactionid'`
+    await regions.until('the delete waits', async () => (await regions.eu.sql(waiting)).length > 0)
+    await writer.query('commit')
+    expect(['23503', '40001']).toContain(await deleted)
+    await deleter.end()
+    await regions.until(
+      'no reference is due',
+      async () => (await regions.eu.sql('table meridian.due_reference')).length === 0,
+    )
+    await writer.query(`delete from domains where host = 'raced'`)
+    await regions.eu.sql('delete from events where id = 613')
+  },
+)
+
+it('verify finds a global row whose parent no owner has', async () => {
+  await regions.eu.sql('insert into events values (61, 614)')
+  await (await inEu()).query(`insert into domains values ('lost', 614)`)
+  await regions.eu.sql('begin; set local session_replication_role = replica; delete from events where id = 614; commit')
+  expect(await verified()).toEqual(['domains (host, event)=(lost, 614)'])
+  await regions.us.sql(`delete from domains where host = 'lost'`)
+})
+
+it.each([60, 61])('exports and restores the directory rows of tenant %d', async (id) => {
+  const owner = id === 60 ? regions.us : regions.eu
+  const [good, original] = [join(folder, String(id)), await directoryIn(regions.us)]
+  expect(await tenant(`export shop/${id} ${good} --yes`)).toContain('Exported 6 rows')
+  await regions.us
+    .sql(`update teams set name = 'x' where id = ${id}1; update teams set name = 'a ${id}' where id = ${id}2;
+    update teams set name = 'b ${id}' where id = ${id}1; delete from seats where team = ${id}1; delete from domains where event = ${id}1;
+    insert into teams values (${id}, ${id}3, 'later'); insert into seats values (${id}3, 2)`)
+  const app = await (id === 60 ? inUs() : inEu())
+  for (const { sql } of regions.sites)
+    await regions.until(
+      'the new team has arrived',
+      async () => (await sql(`select from teams where id = ${id}3`)).length > 0,
+    )
+  await owner.sql(`insert into events values (${id}, ${id}5, ${id}3)`)
+  await app.query(`delete from events where tenant = ${id} and id = ${id}1`)
+  await app.query(`insert into domains values ('later', ${id}5)`)
+  const restore = `restore shop/${id} ${good} --yes`
+
+  // A row of the other region's tenant refers to a team that the restore would delete.
+  const [other, otherId] = id === 60 ? [regions.eu, 61] : [regions.us, 60]
+  await other.sql(`insert into events values (${otherId}, 1, ${id}3)`)
+  const changed = await directoryIn(regions.us)
+  await expect(tenant(restore)).rejects.toThrow('events_team_fkey')
+  await other.sql('delete from events where id = 1')
+  if (id === 61) await expect(tenant(restore, [0], [owner])).rejects.toThrow('takes writes of the directory tables')
+  expect([await directoryIn(regions.us), await directoryIn(regions.eu)]).toEqual([changed, changed])
+
+  expect(await tenant(restore)).toMatch(/teams: 3 -> 2 rows.*Restored/s)
+  expect([await directoryIn(regions.us), await directoryIn(owner)]).toEqual([original, original])
+  expect(await owner.sql(`select id from events where tenant = ${id}`)).toEqual([{ id: id * 10 + 1 }])
+  expect(await verified()).toEqual([])
+})
+
+it('finishes a restore that was interrupted between its two commits', async () => {
+  await regions.eu.sql('begin; set local session_replication_role = replica; delete from events where id = 611; commit')
+  expect(await tenant(`restore shop/61 ${folder}/61 --yes`)).toContain('1 row inserted, 0 updated, 0 deleted')
+})
+
+it('leaves a directory table as it is if the export is older than that kind', async () => {
+  const declare = (sql: string) => Promise.all(regions.sites.map((site) => site.sql(sql)))
+  await declare(`create temp table seats_kind as select * from meridian.directory_table where relation = 'seats'::regclass;
+    delete from meridian.directory_table where relation = 'seats'::regclass`)
+  await tenant(`export shop/61 ${folder}/old --yes`)
+  await declare('insert into meridian.directory_table table seats_kind')
+  await regions.us.sql('insert into seats values (612, 2)')
+  const before = await directoryIn(regions.us)
+  expect(await tenant(`restore shop/61 ${folder}/old --yes`)).toContain('seats: left as it is')
+  expect(await directoryIn(regions.us)).toEqual(before)
+})
+
+it('erases the directory rows everywhere, and again after a restore of the databases', async () => {
+  const { us, eu } = regions
+  const others = (await directoryIn(us)).filter((row) => !row.includes('61'))
+  await us.sql('insert into stars values (2, null, 61)')
+  expect(await tenant('erase shop/61 --yes', [6])).toMatch(/1 global row of stars.*is NOT erased/s)
+  await us.sql('delete from stars')
+  await expect(tenant('erase shop/61 --yes', [0], [eu])).rejects.toThrow('Nothing was changed')
+  const lost = (id: string) => ({ operation: 'insert', schema: 'public', table: 'orgs', tenant: '0', new: { id } })
+  await eu.sql(`insert into meridian.lost values ('1.1', default, 1, 2, '7', 0, $1, '')`, [
+    JSON.stringify({ changes: [lost('61'), lost('62')] }),
+  ])
+
+  const report = await tenant('erase shop/61 --yes')
+  expect(report).toMatch(/2 rows of the directory table teams.*global tables: people, stars\n.*Erased shop\/61/s)
+  expect([await directoryIn(us), await directoryIn(eu)]).toEqual([others, others])
+  expect(await eu.sql(`select document::json -> 'changes' as changes from meridian.lost`)).toEqual([
+    { changes: [lost('62')] },
+  ])
+  expect(await verified()).toEqual([])
+
+  // The databases are now as a backup from before the erasure has them. Only `eu` can tell whose domain this is.
+  await (await inEu()).query(`insert into orgs values (61, 'back')`)
+  await eu.sql('insert into events values (61, 611)')
+  await (await inEu()).query(`insert into domains values ('back', 611)`)
+  for (const { sql } of regions.sites) await sql('delete from meridian.erased_tenant')
+  const client = stack.use(
+    new MeridianClient({ servers: [regions.serverOf('us')], region: 'us', bus: regions.bus, name: 'test' }),
+  )
+  const databases = await Promise.all(regions.sites.map(({ database }) => database.connect()))
+  expect(await repeatErasures(client, 'shop', databases, {})).toMatchObject([{ tenant: '61' }])
+  expect([await directoryIn(us), await directoryIn(eu)]).toEqual([others, others])
+})
