@@ -31,7 +31,10 @@ export const TENANT_TABLES = [
   'quotas',
   'guests',
   'secrets',
+  'visits',
+  'logs',
 ]
+export const CHILD_TABLES = [{ name: 'addresses', via: ['account', 'log'] }]
 export const GLOBAL_TABLES = ['people', 'ranks', 'audit']
 /** The application, the owner of its tables, and the superuser. */
 const LOGINS = ['app', 'meridian', 'postgres']
@@ -44,9 +47,12 @@ const ROWS = `
   insert into mails values (1, 1), (2, null), (57, 57);
   insert into quotas values (57, 0), (1, 0);
   insert into guests values (57, 2);
+  insert into visits values ('a', 0, 1, true), ('a', 1, 57, false);
+  insert into logs values (1, 1, 101), (2, null, null), (57, 57, 157);
+  insert into addresses (account, log) values (101, null), (null, 1), (157, null);
   insert into secrets values (1, 'near'), (57, 'far')`
 /** Keeps the ids that `eu` generates apart from those of `us`, as interleaved sequences would. */
-const SEPARATE_IDS = `select setval(name, 1000000) from unnest('{audit_id_seq, teams_tenant_seq, events_id_seq}'::regclass[]) name`
+const SEPARATE_IDS = `select setval(name, 1000000) from unnest('{audit_id_seq, addresses_id_seq, teams_tenant_seq, events_id_seq}'::regclass[]) name`
 /** How long a statement may wait during an outage. Otherwise it may wait for a minute, so that a busy machine fails none. */
 const OUTAGE_HOLD_MS = 3_000
 
@@ -95,7 +101,7 @@ export class CaseCluster {
   /** Afterwards `us` is the home and owns all tenants, and `eu` has a copy of them. */
   static async start(stack: AsyncDisposableStack, servers: readonly PostgresServer[]): Promise<CaseCluster> {
     const schema = readFileSync(new URL('schema.sql', import.meta.url), 'utf8')
-    const tables = { tables: TENANT_TABLES, global: GLOBAL_TABLES, local: ['jobs'] }
+    const tables = { tables: [...TENANT_TABLES, ...CHILD_TABLES], global: GLOBAL_TABLES, local: ['jobs'] }
     const regions = stack.use(await startPostgresRegions({ servers, schema, ...tables, database: DATABASE }))
     await regions.open()
     await regions.settled()

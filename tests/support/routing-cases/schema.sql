@@ -27,6 +27,13 @@ create table guests (tenant bigint primary key, person bigint references people 
 create table secrets (tenant bigint primary key, body text);
 alter table secrets enable row level security;
 create policy own on secrets using (tenant = current_setting('app.tenant')::bigint);
+create table visits (token text, kind int, tenant bigint not null, is_due boolean, primary key (token, kind));
+alter table visits replica identity full;
+create table logs (id int primary key, tenant bigint, account bigint references accounts (id));
+alter table logs replica identity full;
+
+-- A child table with two parents
+create table addresses (id bigserial primary key, account bigint references accounts (id), log int references logs);
 
 -- A local table
 create table jobs (name text);

@@ -351,6 +351,11 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   // The proxy can check in advance that DDL affects only a temporary relation (`shadowedSql`), but only for a lone command. Any
   // other command of the text or of its functions could drop that relation, or change the search path.
   const onlyChange = statements.length === 1 && effects.schemaChanges === 1 ? statements[0]?.stmt : undefined
+  const onlyReads = facts.writes.size + facts.locks.size === 0 && facts.ownerOnly === undefined
+  // Probes run before the text, so they would miss what an earlier statement of it writes.
+  const probePlan = isLoose && isSingle && (doubt ?? unproven) === undefined ? probePlanOf(found, onlyReads) : undefined
+  // Global rows may then come from a copy, for which the rules of global tables apply.
+  if (probePlan?.readsGlobalRows === true) effects.touches.add('global')
   return {
     shape,
     ...confinement,
@@ -363,8 +368,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
       : undefined,
     onlyInserts: doubt === undefined && found.uses.keys().every(({ insert }) => insert !== undefined),
     insertsOneRow: doubt === undefined && found.uses.size === 1 && found.uses.keys().every(({ isOneRow }) => isOneRow),
-    // Probes run before the text, so they would miss what an earlier statement of it writes.
-    probePlan: isLoose && isSingle && (doubt ?? unproven) === undefined ? probePlanOf(found) : undefined,
+    probePlan,
     queueTenant: confinement.reach === 'open' && (doubt ?? unproven) === undefined ? queueTenantOf(found) : undefined,
     copyTenant: doubt === undefined ? copyTenantOf(statements, [...found.uses.keys()]) : undefined,
     keepsSession: keepsSession(effects) && found.unknownTables.size === 0 && keepsSession(implicitEffectsOf(catalog)),

@@ -1,3 +1,4 @@
+import { EMPTY_KEY } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
@@ -14,7 +15,7 @@ import type { Results } from './probe.ts'
 import { namedBy } from './values.ts'
 import type { Bound } from './values.ts'
 
-// This database owns tenant 5 and the global rows, and has no copy of tenant 77, which another database owns.
+// This database owns tenant 5, and has a copy of the global rows. Another database is the home, and owns tenant 77.
 
 const CHILDREN = { addresses: ['cart', 'bill'], deputies: ['chief', 'deputy'], badges: 'clerk', alerts: 'cart' }
 const SCHEMA = `
@@ -46,9 +47,10 @@ const SCHEMA = `
   insert into shares values (1, 5, 'one', 'post', 'ann', null, true), (2, 5, '', 'old', null, null, true),
     (3, 77, '', 'post', 'ann', now(), true);
   insert into clerks values ('a5', 5), ('b5', 5), ('a77', 77), ('all', null);
-  insert into logs values (1, 5, 5, 'a5'), (2, 5, 77, 'a77'), (3, 77, 5, 'a5'), (4, 5, null, null);
+  insert into logs values (1, 5, 5, 'a5'), (2, 5, 77, 'a77'), (3, 77, 5, 'a5'), (4, 5, null, null), (5, 5, null, 'all');
   insert into addresses values (1, 5, 5, null), (2, 5, null, 5), (3, 77, null, 77);
   insert into deputies values (5, 'a5', 'b5'), (77, 'all', 'a77');
+  insert into badges values (5, 'a5'), (null, 'all'), (77, 'a77');
   insert into overrides values (77, 'all')`
 const TENANT_TABLES = 'carts bills folders visits shares clerks profiles logs'.split(' ')
 const TABLES = {
@@ -151,6 +153,11 @@ const PROBES = casesOf(`
   select t from overrides where clerk = 'a5' => local
   select t from profiles where clerk = 'a5' => local
   select t from profiles where clerk = 'all' => asked
+  select id from clerks where t = 5 or t is null => local
+  select c.id from logs l join clerks c on c.id = l.clerk where l.id = 5 => local
+  select b.clerk from clerks c join badges b on b.clerk = c.id where c.t = 5 or c.t is null => local
+  select d.t from clerks c join deputies d on d.chief = c.id where c.t = 5 or c.t is null => far
+  select o.t from badges b join overrides o using (clerk) where b.t is null => far
   select t from addresses where bill = 6 => local
   select t from bills where id = 99 and cart = 5 => local
   select t from bills where id = 99 => asked
@@ -169,7 +176,7 @@ const text = (content: string | null, type = 0): Bound => ({
   isBinary: false,
   type,
 })
-const areHere = (tenants: readonly string[]): boolean => !tenants.includes('77')
+const areHere = (tenants: readonly string[]): boolean => tenants.every((tenant) => tenant === '5')
 const ask = (db: Database, queries: readonly string[]): Promise<Results> =>
   Array.fromAsync(queries, async (sql) => (await value<string>(db, `select (${sql})::text`)) ?? undefined)
 
@@ -203,12 +210,15 @@ describe('keys and probes', () => {
 
   function probingOf(sql: string, parameters: Bound[] = []): Probing {
     sent = []
-    const range = { start: keyOfTenant('bigint', '77'), end: keyOfTenant('bigint', '78') }
+    const ranges = [
+      { start: EMPTY_KEY, end: keyOfTenant('bigint', '5') },
+      { start: keyOfTenant('bigint', '6'), end: EMPTY_KEY },
+    ]
     return new Probing(analyzer.analyze(sql), parameters, {
       askHere: (queries) => ask(here, queries),
       async askOthers(queriesFor) {
-        sent.push(...queriesFor([range]))
-        return [await ask(whole, queriesFor([range]))]
+        sent.push(...queriesFor(ranges))
+        return [await ask(whole, queriesFor(ranges))]
       },
       areHere,
       canGoTo: () => false,
@@ -262,6 +272,19 @@ describe('keys and probes', () => {
     [text('t', 25), 'far'],
   ])('reads a boolean parameter, case %#', async (parameter, expected) => {
     expect(await probed('select from carts c join orgs o on o.id = c.t where o.open = $1', [parameter])).toBe(expected)
+  })
+
+  it.each([
+    ['select from clerks where t is null for update', ['0']],
+    ['delete from clerks where t is null', ['0']],
+    ['select xmin from clerks where t is null', ['0']],
+    ['select from clerks where t = 0 or t is null', ['0']],
+    ['select from clerks where t is null', []],
+  ])('needs the home for global rows, unless it only reads them: %s', async (sql, expected) => {
+    await here.query(`savepoint before; insert into clerks values ('lowest', 0)`)
+    const tenants = await probingOf(sql).findTenants()
+    await here.query('rollback to before')
+    expect(tenants).toEqual(expected)
   })
 
   it("sends no text of a tenant's rows to another owner", async () => {

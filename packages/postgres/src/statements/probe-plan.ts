@@ -57,6 +57,8 @@ export interface ProbePlan {
   readonly size: number
   /** The statement uses tenant rows only to write them, so a row that it misses changes nothing about the others. */
   readonly hasOnlyTarget: boolean
+  /** The statement may reach rows whose tenant is NULL, and only reads. So any owner can serve those, like a global table. */
+  readonly readsGlobalRows: boolean
   /**
    * Set if ids or unique values select the rows of each tenant table, which therefore are likely to have one owner.
    * `local`: global rows lead to the tenants. `remote`: the other owners must be asked.
@@ -70,11 +72,13 @@ const tenantOf = ({ tenant, columns }: Table): PlannedUse['tenant'] =>
   tenant === undefined ? undefined : { column: tenant, type: columns.get(tenant)?.type ?? 'text' }
 
 /** Returns the plan for a single statement whose uses are all known, or undefined if probes cannot find its tenants. */
-export function probePlanOf(found: Findings): ProbePlan | undefined {
+export function probePlanOf(found: Findings, onlyReads: boolean): ProbePlan | undefined {
   if (found.uses.size > USES_MAX || found.conditions.length > SIZE_MAX) return undefined
   // With its branches, a plan may be too large.
   const withBranches = found.byBranch.length > 0 ? planOf(found, [...found.conditions, ...found.byBranch]) : undefined
-  return withBranches ?? planOf(found, [...found.conditions])
+  const plan = withBranches ?? planOf(found, [...found.conditions])
+  const hasGlobalRows = found.uses.keys().some(({ table }) => table.columns.get(table.tenant ?? '')?.notNull === false)
+  return plan && { ...plan, readsGlobalRows: onlyReads && hasGlobalRows }
 }
 
 /** Whether a child's column is one of its `via` keys, and the other column is the one that it refers to. */
@@ -83,7 +87,7 @@ function isViaTo({ use: { table }, name }: Column, parent: Column): boolean {
   return referred?.table === parent.use.table && referred.column === parent.name
 }
 
-function planOf(found: Findings, all: Condition[]): ProbePlan | undefined {
+function planOf(found: Findings, all: Condition[]): Omit<ProbePlan, 'readsGlobalRows'> | undefined {
   const uses: Use[] = []
   for (const use of found.uses.keys()) {
     if (found.usesInRoutines.has(use) || use.table.columns.get(use.table.tenant ?? '')?.type === null) return undefined

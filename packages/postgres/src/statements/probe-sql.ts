@@ -1,13 +1,16 @@
 // Writes the queries of `probe.ts`. Each reads one table, and qualifies all its names, because it may run under the client's
 // search path.
 
-import { homeTenant, tenantSql } from '../db/keys.ts'
+import { homeTenant } from '../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { CaseFunction, Comparison } from './predicates.ts'
 import type { Filter, Join, PlannedUse } from './probe-plan.ts'
 
 /** A probe that matches more rows, or finds more different values or a longer one, has no result. */
 const [ROWS_MAX, VALUES_MAX, VALUE_BYTES_MAX] = [100_000, 1_000, 128]
+
+/** Stands for the NULL in the tenant column of a global row. No value of PostgreSQL has this character. */
+export const GLOBAL_ROWS: string = '\0'
 
 /** Values as text, without NULL. Undefined means that they could be any. */
 export type Values = readonly string[] | undefined
@@ -24,6 +27,10 @@ const TYPE_NAMES: Partial<Record<Comparison['type'], string>> = { bigint: 'int8'
 
 const call = (name: CaseFunction | undefined, sql: string): string => (name ? `pg_catalog.${name}(${sql})` : sql)
 
+/** Whether the tenants from which a join starts may include global rows. A look-up gives those the lowest tenant. */
+export const mayBeGlobal = ({ type }: Join, tenants: readonly string[]): boolean =>
+  tenants.includes(GLOBAL_ROWS) || tenants.includes(homeTenant(type))
+
 /** Returns a filter as an SQL condition, or as a constant. A part whose values are unknown counts as true. */
 export function conditionOf(filter: Filter, use: PlannedUse, known: Known): string | boolean {
   if ('parts' in filter) {
@@ -35,16 +42,16 @@ export function conditionOf(filter: Filter, use: PlannedUse, known: Known): stri
   if (filter.kind === 'null-parameter') return known.mayBeNull(filter.parameter)
   const column = quoteName(filter.column)
   if (filter.kind === 'is') return `${column} is ${filter.value}`
-  const values = filter.kind === 'join' ? known.joinedBy(filter) : known.comparedIn(filter)
-  if (values === undefined || values.length === 0) return values === undefined
+  const given = filter.kind === 'join' ? known.joinedBy(filter) : known.comparedIn(filter)
+  if (given === undefined) return true
+  const hasGlobalRows = filter.kind === 'join' && filter.column === use.tenant?.column && mayBeGlobal(filter, given)
+  const values = given.filter((value) => value !== GLOBAL_ROWS)
+  if (values.length === 0) return hasGlobalRows && `${column} is null`
   const { operator = '=', ofColumn, ofValue }: Partial<Comparison> = filter.kind === 'join' ? {} : filter
   const type = `pg_catalog.${TYPE_NAMES[filter.type] ?? filter.type}`
   const list = values.map((value) => call(ofValue, `${quoteText(value)}::${type}`)).join(', ')
   const sql = `${call(ofColumn, column)} operator(pg_catalog.${operator}) ${values.length > 1 ? `any (array[${list}])` : list}`
-  // A row without a tenant counts as one of the home tenant.
-  const hasHome =
-    filter.kind === 'join' && filter.column === use.tenant?.column && values.includes(homeTenant(filter.type))
-  return hasHome ? `(${sql} or ${column} is null)` : sql
+  return hasGlobalRows ? `(${sql} or ${column} is null)` : sql
 }
 
 /**
@@ -52,9 +59,10 @@ export function conditionOf(filter: Filter, use: PlannedUse, known: Known): stri
  * some, or if the statement may mean a temporary table of the same name.
  */
 export function valuesSql({ table, tenant }: PlannedUse, column: string, condition: string): string {
-  const value = column === tenant?.column ? tenantSql(tenant.type, column) : quoteName(column)
+  const value = quoteName(column)
+  const rows = column === tenant?.column ? condition : `${condition} and ${value} is not null`
   return `select coalesce(pg_catalog.json_agg(distinct v), '[]')
-    from (select ${value}::pg_catalog.text from ${quoteTable(table)} where ${condition} limit ${ROWS_MAX + 1}) found (v)
+    from (select ${value}::pg_catalog.text from ${quoteTable(table)} where ${rows} limit ${ROWS_MAX + 1}) found (v)
     having pg_catalog.count(*) operator(pg_catalog.<=) ${ROWS_MAX} and pg_catalog.count(distinct v) operator(pg_catalog.<=) ${VALUES_MAX}
       and (pg_catalog.max(pg_catalog.octet_length(v)) operator(pg_catalog.>) ${VALUE_BYTES_MAX}) is not true
       and not pg_catalog.row_security_active(${quoteText(quoteTable(table))})
@@ -70,7 +78,7 @@ export const tenantsOfKeysSql = (use: PlannedUse, key: string, condition: string
 export function valuesIn(results: readonly (string | undefined)[]): Values {
   if (!results.every((json) => json !== undefined)) return undefined
   const values = results.flatMap((json) => JSON.parse(json) as (string | null)[])
-  return [...new Set(values.filter((value) => value !== null))].toSorted()
+  return [...new Set(values.map((value) => value ?? GLOBAL_ROWS))].toSorted()
 }
 
 /** Returns a query for the time that a comparison with `now()` means, in a form that no setting changes. */

@@ -22,7 +22,7 @@ import type { AnalyzedText } from './analyzer.ts'
 import type { Pin } from './pins.ts'
 import type { Comparison } from './predicates.ts'
 import type { Filter, Join, PlannedColumn, PlannedUse } from './probe-plan.ts'
-import { conditionOf, tenantsOfKeysSql, timeSql, valuesIn, valuesSql } from './probe-sql.ts'
+import { conditionOf, GLOBAL_ROWS, mayBeGlobal, tenantsOfKeysSql, timeSql, valuesIn, valuesSql } from './probe-sql.ts'
 import type { Known, Values } from './probe-sql.ts'
 import { comparedValues, namedBy } from './values.ts'
 import type { Bound, Named } from './values.ts'
@@ -109,7 +109,11 @@ export class Probing implements Known {
   constructor(analyzed: AnalyzedText, parameters: readonly Bound[], databases: ProbedDatabases) {
     this.#analyzed = analyzed
     this.#parameters = parameters
-    this.#databases = databases
+    this.#databases = {
+      ...databases,
+      areHere: (tenants) => databases.areHere(this.#routed(tenants)),
+      canGoTo: (tenants) => databases.canGoTo(this.#routed(tenants)),
+    }
     this.#uses = analyzed.analysis.probePlan?.uses ?? []
     this.#tenantColumns = this.#uses.flatMap(({ tenant }, use) => (tenant ? { use, column: tenant.column } : []))
     this.#reached = this.#tenantColumns.filter(({ use }) => this.#uses[use]?.isBranch !== true)
@@ -133,14 +137,23 @@ export class Probing implements Known {
     for (let [rounds, remoteRounds] = [0, 0]; ; rounds++) {
       this.#propagate()
       const tenants = unionOf(this.#reached.map((column) => this.#valuesOf(column)))
-      if ((tenants && (areHere(tenants) || canGoTo(tenants))) || rounds === ROUNDS_MAX) return tenants
+      if ((tenants && (areHere(tenants) || canGoTo(tenants))) || rounds === ROUNDS_MAX)
+        return tenants && this.#routed(tenants)
       const queries = this.#nextQueries()
       const local = queries.filter(({ isLocal }) => isLocal)
       if (local.length > 0) await this.#run(local, undefined)
       else if (queries.length > 0 && askOthers && remoteRounds++ < REMOTE_ROUNDS_MAX)
         await this.#run(queries, askOthers)
-      else return tenants
+      else return tenants && this.#routed(tenants)
     }
+  }
+
+  /** Returns the tenants whose owner the statement needs. Every owner can read global rows, but only the home can write or lock them. */
+  #routed(tenants: readonly string[]): readonly string[] {
+    if (!tenants.includes(GLOBAL_ROWS)) return tenants
+    const others = tenants.filter((tenant) => tenant !== GLOBAL_ROWS)
+    if (this.#analyzed.analysis.probePlan?.readsGlobalRows === true) return others
+    return [...new Set([...others, homeTenant(this.#uses.find(({ tenant }) => tenant)?.tenant?.type ?? 'text')])]
   }
 
   /** Repeats the probes of the statement's own database, and returns whether they find no new value. */
@@ -170,9 +183,9 @@ export class Probing implements Known {
   }
 
   /** The values that a join can take from the column `source` of another use. */
-  joinedBy({ source, type, needsTenants }: Join): Values {
-    const values = this.#withinLimit(() => this.#valuesOf(source))
-    return needsTenants === true && values?.includes(homeTenant(type)) === true ? undefined : values
+  joinedBy(join: Join): Values {
+    const values = this.#withinLimit(() => this.#valuesOf(join.source))
+    return join.needsTenants === true && values !== undefined && mayBeGlobal(join, values) ? undefined : values
   }
 
   #withinLimit(read: () => Values): Values {
@@ -276,8 +289,7 @@ export class Probing implements Known {
     // `$1 is null` is false for every row if the parameter has a value, so that branch adds no tenant.
     if (filter.kind === 'null-parameter') return this.mayBeNull(filter.parameter) ? undefined : []
     const tenant = filter.column === use.tenant?.column ? use.tenant : undefined
-    // Rows whose tenant column is NULL are global, and are routed as rows of the lowest tenant, `homeTenant`.
-    if (filter.kind === 'is') return tenant && filter.value === 'null' ? [homeTenant(tenant.type)] : undefined
+    if (filter.kind === 'is') return tenant && filter.value === 'null' ? [GLOBAL_ROWS] : undefined
     const values = filter.kind === 'join' ? this.joinedBy(filter) : this.comparedIn(filter)
     // `ofColumn` and `ofValue` are calls of `upper` or `lower` on either side, with which the value is not the tenant itself.
     const isEquality = filter.kind === 'join' || (filter.operator === '=' && !filter.ofColumn && !filter.ofValue)

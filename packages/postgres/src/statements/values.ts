@@ -28,6 +28,11 @@ export interface Named {
   readonly tenants: string[]
   /** Queries that each return one more tenant, as text. If one returns no row, the tenants are not known. */
   readonly lookUps: string[]
+  /**
+   * The look-ups of parents that confine their children only if they have a tenant, each with its result for a global row. With
+   * that result, the statement may reach any tenant.
+   */
+  readonly openIf?: ReadonlyMap<string, string> | undefined
 }
 
 /** A decoded value: null for SQL's NULL, and undefined if it cannot be decoded. */
