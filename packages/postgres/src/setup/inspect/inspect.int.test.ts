@@ -261,8 +261,10 @@ it('names all possible parents of a child, unless one gives each row a tenant', 
     addresses: 'via bill cart',
     labels: 'via address',
     lines: 'via cart',
-    mails: 'via template address',
+    mails: 'via template',
   })
+  await db.query('insert into public.templates values (1, null)')
+  expect(kindsOf(await inspect(db, 'shop_id'))).toMatchObject({ mails: 'via template address' })
   expect(tablesFileText(found)).toMatch(/addresses, via: \[bill, cart\] }.*\n.*rows where bill and cart are NULL/)
 })
 

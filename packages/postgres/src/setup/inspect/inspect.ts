@@ -1,7 +1,7 @@
 import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { formatTable } from '../../db/quoting.ts'
+import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { viaOf } from '../../db/tables-file.ts'
 import type { DirectoryTable } from '../../db/tables-file.ts'
@@ -9,7 +9,8 @@ import { directoryColumnSql, directoryViaSql } from '../../stored/sql/kind-sql.t
 import { isSame } from '../catalog.ts'
 import { findRandomKeys } from './random-keys.ts'
 import type { RandomKey } from './random-keys.ts'
-import { readSchemaGraph } from './schema-graph.ts'
+import { columnOf, readSchemaGraph } from './schema-graph.ts'
+import type { SchemaGraph } from './schema-graph.ts'
 import { tableKinds } from './table-kinds.ts'
 import type { TableKind } from './table-kinds.ts'
 import { findTenant, tenantCandidates } from './tenant.ts'
@@ -36,6 +37,7 @@ export interface Inspection {
 }
 
 const KEYSPACE_CHARS_MAX = 30
+const SAMPLE_ROWS = 10_000
 
 /**
  * Proposes tables or columns for the option `--tenant`, which says what a tenant is. It reads only the catalog. `isClear` is
@@ -46,7 +48,8 @@ export async function proposeTenants(db: Database): Promise<{ candidates: Candid
 }
 
 /**
- * Gives every table a kind. Besides the catalog, it reads only a sample of each text primary key, to see if it is random.
+ * Gives every table a kind. Besides the catalog, it reads only samples: of each text primary key, to see if it is random, and
+ * of each nullable tenant column.
  *
  * @param name the name of the tenants' table or of the tenant column
  * @param keyspace default: derived from the database's name
@@ -55,7 +58,9 @@ export async function proposeTenants(db: Database): Promise<{ candidates: Candid
 export async function inspect(db: Database, name: string, keyspace?: string): Promise<Inspection> {
   const graph = await readSchemaGraph(db)
   const tenant = findTenant(graph, name)
-  const tables = tableKinds(graph, tenant, await chosenDirectory(db))
+  const directory = await chosenDirectory(db)
+  const withGlobalRows = await findGlobalRows(db, graph, tableKinds(graph, tenant, directory, []))
+  const tables = tableKinds(graph, tenant, directory, withGlobalRows)
   // Any table with a key can be named as the table of the tenants, so that one alone proves nothing.
   const others = tables.filter((table) => tenant.registry === undefined || !isSame(table, tenant.registry.table))
   if (others.length > 0 && !others.some(({ kind }) => kind === 'tenant')) {
@@ -74,6 +79,20 @@ export async function inspect(db: Database, name: string, keyspace?: string): Pr
     tables,
     randomKeys: await findRandomKeys(db, ofTenants, graph.relations),
   }
+}
+
+/** The tenant tables in whose first rows the tenant column is NULL. A table that the session may not read counts as one. */
+async function findGlobalRows(db: Database, graph: SchemaGraph, kinds: readonly TableKind[]): Promise<TableKind[]> {
+  const found: TableKind[] = []
+  for (const table of kinds.filter(({ kind, via }) => kind === 'tenant' && via === undefined)) {
+    const relation = graph.tables.find((each) => isSame(each, table))
+    const column = relation && columnOf(relation, table.column)
+    if (column?.notNull !== false) continue
+    const sample = `select ${quoteName(column.name)} from ${quoteTable(table)} limit ${SAMPLE_ROWS}`
+    const sql = `select true from (${sample}) sample (tenant) where tenant is null limit 1`
+    if (relation?.isReadable !== true || (await value(db, sql))) found.push(table)
+  }
+  return found
 }
 
 /** The directory tables of an installed database. Unlike the whole installation, every role may read them. */

@@ -56,8 +56,14 @@ const TEMPLATE: Kind = { kind: 'local', reason: 'a template of pg_partman, which
  * Gives every table a kind. `tenant.registry` is the table with one row for each tenant.
  *
  * @param directory the directory tables that the operator has chosen
+ * @param withGlobalRows the tables whose own tenant column is NULL in some rows
  */
-export function tableKinds(graph: SchemaGraph, tenant: Tenant, directory: readonly DirectoryTable[]): TableKind[] {
+export function tableKinds(
+  graph: SchemaGraph,
+  tenant: Tenant,
+  directory: readonly DirectoryTable[],
+  withGlobalRows: readonly QualifiedName[],
+): TableKind[] {
   const linksFrom = Map.groupBy(graph.links, ({ from }) => from)
   const kinds: Kinds = new Map()
   for (const table of graph.tables) {
@@ -67,7 +73,7 @@ export function tableKinds(graph: SchemaGraph, tenant: Tenant, directory: readon
     else if (kind !== undefined) kinds.set(table, kind)
   }
   addChildren(graph, tenant, kinds)
-  addFurtherParents(graph, kinds)
+  addFurtherParents(graph, kinds, withGlobalRows)
   for (const table of graph.tables) if (!kinds.has(table)) kinds.set(table, kindWithoutTenant(graph, table, kinds))
   addReferred(graph, kinds)
   const ofKind = (...wanted: Kind['kind'][]): Relation[] =>
@@ -204,8 +210,10 @@ const targetsOf = (links: readonly Link[]): string[] => [...new Set(links.map(({
 /**
  * Gives a child all its possible parents, unless the first already gives each row a tenant. Otherwise the address of a bill
  * would be a global row, because it has no cart, and would stay in regions that its tenant forbids.
+ *
+ * A single parent confines more statements to one tenant, so a tenant column that only could be NULL is no reason for a list.
  */
-function addFurtherParents({ links }: SchemaGraph, kinds: Kinds): void {
+function addFurtherParents({ links }: SchemaGraph, kinds: Kinds, withGlobalRows: readonly QualifiedName[]): void {
   const linksFrom = Map.groupBy(
     links.filter(({ to }) => kinds.get(to)?.kind === 'tenant'),
     ({ from }) => from,
@@ -215,7 +223,7 @@ function addFurtherParents({ links }: SchemaGraph, kinds: Kinds): void {
     viaColumns(kinds.get(table) ?? {}).flatMap((via) => linksFrom.get(table)?.find((link) => viaIn(link) === via) ?? [])
   const hasTenant = (table: Relation): boolean =>
     kinds.get(table)?.via === undefined
-      ? columnOf(table, kinds.get(table)?.column)?.notNull === true
+      ? !withGlobalRows.some((each) => isSame(each, table))
       : parentsOf(table).some(({ to, isRequired }) => isRequired && hasTenant(to))
   const descendsFrom = (table: Relation, ancestor: Relation): boolean => {
     const above = new Set([table])
