@@ -89,7 +89,7 @@ async function runSteps(
   } catch (error) {
     trouble = messageOf(error)
   }
-  const [{ pauseMs: pausedMs = 0, late = [] } = {}] = login.pauses
+  const { pauseMs: pausedMs, late } = login.pauses.at(0) ?? { pauseMs: 0, late: [] }
   terminal.show(
     () => ({
       ...head,
