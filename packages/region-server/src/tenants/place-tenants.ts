@@ -34,7 +34,7 @@ import { breakageOf } from '../home/mixed-writes.ts'
 import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
 import { claimNotes } from '../residency/claimed-indexes.ts'
-import { findGlobalReferences, referenceWarnings, sumReferences } from '../residency/global-references.ts'
+import { previewGlobalRows } from '../residency/global-references.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { brokenBy, refusalOf } from '../statements/broken-statements.ts'
 import type { StatementParts } from '../statements/broken-statements.ts'
@@ -186,7 +186,7 @@ async function check(
  * - `empty`: tenants without rows.
  * - `mixed`: transactions that write both a tenant and global rows, and would be refused or need a two-phase commit.
  * - `statements`: statements of real traffic that would be refused, or forwarded to another region.
- * - `globalReferences` and `claims`: global rows that would reveal a tenant outside the regions of its residency rule. A claim
+ * - `globalRows` and `claims`: global rows that would reveal a tenant outside the regions of its residency rule. A claim
  *   is a global row with the hash of a unique value.
  * - `costs`: writes that would begin to wait for the home, in order to store their claims.
  */
@@ -206,11 +206,11 @@ async function preview(
   const restricted = isHome ? [] : await restrictedRanges(server, keyspace, goals)
   const breakage = breakageOf(server, checked, changing, signal)
   // `canCommitMixed` is no part of the response. Only `brokenBy` needs it, and gets it through `breakage`.
-  const [empty, { canCommitMixed: _, ...mixed }, statements, globalReferences, claims, costs] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, statements, globalRows, claims, costs] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
     brokenBy(server, keyspace, checked.outcome, breakage, signal),
-    findGlobalReferences(server, restricted, signal).then(sumReferences),
+    previewGlobalRows(server, restricted, signal),
     claimNotes(server, restricted, signal),
     validateOnly ? claimCosts(server, server.ownership.lookupLocal(keyspace, EMPTY_KEY), checked.outcome, signal) : [],
   ])
@@ -220,11 +220,11 @@ async function preview(
     ...empty,
     ...mixed.warnings,
     ...statements.warnings,
-    ...referenceWarnings(globalReferences),
+    ...globalRows.warnings,
     ...claims,
     ...costs,
   ]
-  return { ...changes, ...mixed, ...statements, globalReferences, obstacles, warnings }
+  return { ...changes, ...mixed, ...statements, ...globalRows, obstacles, warnings }
 }
 
 /**
