@@ -9,7 +9,7 @@ import { waitFor } from '@meridian/testkit'
 import { UNLISTED_CATALOG_SQL } from '../../../packages/postgres/src/statements/catalog-sql.ts'
 import { MOVE_ABORTED } from '../command-error.ts'
 import type { RoutingCase, Verdict } from './case-file.ts'
-import { GLOBAL_TABLES, TENANT_TABLES } from './cluster.ts'
+import { CHILD_TABLES, GLOBAL_TABLES, TENANT_TABLES } from './cluster.ts'
 import type { CaseCluster, Observation, Recorded } from './cluster.ts'
 import type { Placement } from './placements.ts'
 
@@ -18,7 +18,10 @@ const STATEMENTS_PER_SECOND = 150
 const SHARED_TABLES = ['mails']
 const tableOf = (name: string) => ({ schema: 'public', name, column: 'tenant' })
 const TABLES = {
-  tables: TENANT_TABLES.filter((name) => !SHARED_TABLES.includes(name)).map(tableOf),
+  tables: [
+    ...TENANT_TABLES.filter((name) => !SHARED_TABLES.includes(name)).map(tableOf),
+    ...CHILD_TABLES.map(({ name, via }) => ({ ...tableOf(name), via })),
+  ],
   shared: SHARED_TABLES.map(tableOf),
   global: GLOBAL_TABLES.map(tableOf),
 }
