@@ -5,6 +5,7 @@ import type { Question, Unasked } from './question.ts'
 export const SCREENS: readonly Question[] = [
   ['/', ['ap-southeast is lost', THE_ROW], { stopped: [/needs? attention/, THE_ROW] }],
   ['/tenants/shop', ['The database of ap-southeast does not answer']],
+  ['/statements/shop', ['The statements of ap-southeast are unknown']],
   ['/outages/shop/ap-southeast', ['Lost transactions not known', 'it is not back']],
   ['/ranges', ['a copy has stopped', 'a copy is silent', 'owner lost']],
   ['/ranges/shop', ['The copy in eu-west has stopped', THE_ROW, /standby [\d.]+ (s|min)/]],

@@ -10,6 +10,7 @@ import { RangesScreen } from '../screens/ranges/ranges.tsx'
 import { RegionScreen } from '../screens/region/region.tsx'
 import { RolloutScreen } from '../screens/rollouts/rollout.tsx'
 import { RolloutsScreen } from '../screens/rollouts/rollouts.tsx'
+import { StatementsScreen } from '../screens/statements.tsx'
 import { TaxScreen } from '../screens/tax/tax.tsx'
 import { TenantScreen } from '../screens/tenants/tenant.tsx'
 import { TenantsScreen } from '../screens/tenants/tenants.tsx'
@@ -43,6 +44,12 @@ export const SCREENS: readonly Screen[] = [
         <TenantsScreen keyspace={keyspace} />
       )
     },
+  },
+  {
+    path: 'statements',
+    name: 'Statements',
+    isOffered: () => tenantKeyspaces().length > 0,
+    show: (keyspace) => <StatementsScreen keyspace={keyspace} />,
   },
   {
     path: 'outages',

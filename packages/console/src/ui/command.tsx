@@ -3,8 +3,12 @@ import { useState } from 'preact/hooks'
 import { shellLine } from './shell-line.ts'
 
 /** A command to copy. @param words those after `meridian`, not quoted */
-export function Command({ words }: { readonly words: readonly string[] }): JSX.Element {
-  const line = shellLine(['meridian', ...words])
+export const Command = ({ words }: { readonly words: readonly string[] }): JSX.Element => (
+  <CommandLine line={shellLine(['meridian', ...words])} />
+)
+
+/** A line for a shell, to copy. */
+export function CommandLine({ line }: { readonly line: string }): JSX.Element {
   const [copied, setCopied] = useState('')
   const copy = (): void =>
     void navigator.clipboard.writeText(line).then(

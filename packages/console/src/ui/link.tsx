@@ -8,6 +8,8 @@ interface LinkProps {
   readonly tabIndex?: number
   readonly 'aria-label'?: string
   readonly 'aria-current'?: 'page' | 'true' | undefined
+  readonly onPointerEnter?: () => void
+  readonly onFocus?: () => void
   readonly children?: ComponentChildren
 }
 

@@ -1,6 +1,6 @@
 import { drillsOf, lastDrillOf, pauseOf, toWireResult } from '@meridian/global'
 import type { RegionSight } from '@meridian/global'
-import type { Operation, Overview, RegionCounts, RegionOverview, RoundTrip } from '@meridian/protocol'
+import type { Operation, Overview, RegionCounts, RegionOverview, RoundTrip, WitnessOverview } from '@meridian/protocol'
 import { placeOf } from '@meridian/tax'
 import { EMPTY_KEY, getOrInsert, httpAddressOf, tenantTypeOf } from '@meridian/topology'
 import type { KeyspaceName, NodeRecord, RangeMap, RegionId, RegionRecord } from '@meridian/topology'
@@ -16,6 +16,8 @@ import type { ViewParts } from './view-parts.ts'
 
 const OPERATIONS_MAX = 20
 const KEYSPACES_MAX = 200
+/** A witness is asked every 5 s. */
+const WITNESS_SILENT_MS = 20_000
 
 /** Its work grows with the number of regions. Whatever needs a look at all ranges or nodes is kept until they change. */
 export function overviewOf(server: ViewParts, findings: PageFindings, running: readonly Operation[]): Overview {
@@ -45,6 +47,7 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
       const shown = {
         region,
         displayName,
+        site: record.site ?? region,
         ...coordinatesOf(record),
         state: stateOf(sight, isKnown, impaired),
         drained: facts.drained,
@@ -73,6 +76,7 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
       revision: globalView.revision,
     },
     regions: regions.map(({ shown }) => shown),
+    witnesses: witnessesOf(server),
     roundTrips: roundTripsOf(server),
     problems: problemsOf([
       [undefined, ofCluster(server)],
@@ -90,7 +94,15 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
 }
 
 /** Equal for two overviews that differ only in figures that always drift. */
-export function fingerprintOf({ global, regions, problems, operations, roundTrips, ...rest }: Overview): string {
+export function fingerprintOf({
+  global,
+  regions,
+  problems,
+  operations,
+  roundTrips,
+  witnesses,
+  ...rest
+}: Overview): string {
   return JSON.stringify([
     { ...rest, wallMs: 0 },
     [global?.reachable, global?.leader],
@@ -102,6 +114,7 @@ export function fingerprintOf({ global, regions, problems, operations, roundTrip
     problems.map(({ kind, region }) => [kind, region]),
     operations.map(({ operation, phase, moved, left }) => [operation, phase, moved, left]),
     roundTrips.length,
+    witnesses.map(({ witness, rttMs }) => [witness, rttMs === undefined]),
   ])
 }
 
@@ -147,6 +160,17 @@ function roundTripsOf({ region, rtts, globalView }: ViewParts): RoundTrip[] {
   return [...Map.groupBy(rows, ({ source, target }) => [source, target].toSorted().join(' ')).values()].map((pair) => {
     const best = pair.find((row) => row.source === region) ?? pair.reduce((a, b) => (a.ageMs <= b.ageMs ? a : b))
     return { source: best.source, target: best.target, rttMs: best.p50Ms, ageMs: Math.round(best.ageMs) }
+  })
+}
+
+function witnessesOf({ region, rtts, globalView, views }: ViewParts): WitnessOverview[] {
+  const known: ReadonlyMap<string, unknown> = globalView.regions
+  const names = views.voters.regions.filter((voter) => !known.has(voter)).toSorted()
+  return names.map((witness) => {
+    const place = placeOf(witness)
+    const trip = rtts.rows().find(({ source, target }) => source === region && target === witness)
+    const rttMs = trip !== undefined && trip.ageMs <= WITNESS_SILENT_MS ? trip.p50Ms : undefined
+    return { witness, latitude: place?.latitude, longitude: place?.longitude, rttMs }
   })
 }
 

@@ -48,17 +48,17 @@ const SIDES = [
   [1, -1],
 ] as const
 
-/** A place for the label of each marker: inside the map, where it covers least of the markers and of earlier labels. */
-export function placeLabels(markers: readonly (Point & { readonly label: Size })[], radius: number, map: Size): Box[] {
-  const taken: Box[] = markers.map(({ x, y }) => ({ x, y, width: 2 * radius, height: 2 * radius }))
+/** A place for the label of each site: inside the map, where it covers least of the sites' markers and of earlier labels. */
+export function placeLabels(markers: readonly (Box & { readonly label: Size })[], map: Size): Box[] {
+  const taken: Box[] = [...markers]
   const within = (at: number, length: number, all: number): number =>
     Math.max(length / 2, Math.min(all - length / 2, at))
   const covered = (box: Box): number => Math.round(taken.reduce((sum, other) => sum + overlap(box, other), 0))
-  for (const { x, y, label } of markers) {
+  for (const { x, y, width, height, label } of markers) {
     const places = SIDES.map(([dx, dy]) => ({
       ...label,
-      x: within(x + dx * (radius + label.width / 2), label.width, map.width),
-      y: within(y + dy * (radius + label.height / 2), label.height, map.height),
+      x: within(x + (dx * (width + label.width)) / 2, label.width, map.width),
+      y: within(y + (dy * (height + label.height)) / 2, label.height, map.height),
     }))
     taken.push(places.reduce((best, each) => (covered(each) < covered(best) ? each : best)))
   }

@@ -9,7 +9,7 @@ import type { Arc, Point } from './map-layout.ts'
 import { rateText } from './traffic.tsx'
 import type { Crossing } from './traffic.tsx'
 
-/** With more regions, only the round trips of one are shown. */
+/** With more sites, only the round trips of one are shown. */
 const ALL_LINES_UP_TO = 4
 /** How long ranges are seen to travel after they have arrived: the move itself is too short for the eye. */
 const TRAVEL_MS = 30_000
@@ -28,16 +28,25 @@ interface LinesProps {
 
 type Pair = Pick<Schemas['RoundTrip'], 'source' | 'target'>
 
-const pairOf = ({ source, target }: Pair): string => [source, target].toSorted().join(' ')
+const siteOf = (id: string): string => regionOf(id)?.site ?? id
+const pairOf = ({ source, target }: Pair): string => [source, target].map(siteOf).toSorted().join(' ')
+/** The markers of one site are too close for a line between them. */
+const isBetweenSites = ({ source, target }: Pair): boolean => siteOf(source) !== siteOf(target)
 const isLost = (id: string): boolean => regionOf(id)?.state === 'lost'
 
-/** Round trips, and the ranges that change their owner. A pair of regions has one line: that of its newest move, if any. */
+/** Round trips, and the ranges that change their owner. A pair of sites has one line: that of its newest move, if any. */
 export function Lines({ world, crossings, points, pointed }: LinesProps): JSX.Element {
-  const centre = pointed ?? (points.size > ALL_LINES_UP_TO ? world.region : undefined)
-  const trips = world.roundTrips.filter(({ source, target }) => [undefined, source, target].includes(centre))
+  const centre = pointed ?? (new Set(points.keys().map(siteOf)).size > ALL_LINES_UP_TO ? world.region : undefined)
+  const toWitnesses = world.witnesses.flatMap(({ witness, rttMs }) =>
+    rttMs === undefined ? [] : { source: world.region, target: witness, rttMs },
+  )
+  const trips = [...world.roundTrips, ...toWitnesses].filter(({ source, target }) =>
+    [undefined, source, target].includes(centre),
+  )
   const flows = pointed === undefined ? world.flows.toReversed() : []
-  const lines = new Map([...trips, ...flows].map((line) => [pairOf(line), line]))
+  const lines = new Map([...trips, ...flows].filter(isBetweenSites).map((line) => [pairOf(line), line]))
   const bands = crossings
+    .filter(isBetweenSites)
     .filter(({ source, target }) => [undefined, source, target].includes(pointed))
     .slice(0, BANDS_MAX)
     .flatMap((crossing) => {

@@ -9,6 +9,8 @@ import { hueOf } from '../../ui/region-name.tsx'
 import { Lines } from './map-lines.tsx'
 import { placeLabels, spread } from './map-layout.ts'
 import type { Box, Point, Size } from './map-layout.ts'
+import { sitesOf } from './map-sites.ts'
+import type { Site, Witness } from './map-sites.ts'
 import { project } from './projection.ts'
 import type { Crossing } from './traffic.tsx'
 
@@ -28,10 +30,11 @@ export function WorldMap({ world, crossings }: MapProps): JSX.Element {
     if (frame.current) observer.observe(frame.current)
     return () => observer.disconnect()
   }, [])
+  const sites = sitesOf(world)
   return (
     <figure class="map-card" aria-label="Map of the regions">
       <div class="map" ref={frame}>
-        {size && size.width > 0 && <Drawing world={world} crossings={crossings} size={size} />}
+        {size && size.width > 0 && <Drawing world={world} crossings={crossings} sites={sites} size={size} />}
       </div>
       <figcaption>
         <span>
@@ -40,6 +43,11 @@ export function WorldMap({ world, crossings }: MapProps): JSX.Element {
         <span>
           <Icon name="star" /> Global leader
         </span>
+        {world.witnesses.length > 0 && (
+          <span>
+            <i class="key-witness" /> Witness: it votes, and has no data
+          </span>
+        )}
         <span>
           <i class="key-line" /> Round trip
         </span>
@@ -51,50 +59,71 @@ export function WorldMap({ world, crossings }: MapProps): JSX.Element {
             <i class="key-line key-traffic" /> Transactions, from clients to their owner
           </span>
         )}
-        {world.regions.some((region) => placeOf(region) === undefined) && (
-          <span>Regions along the lower edge have no coordinates in the topology.</span>
+        {sites.some(({ place }) => place === undefined) && (
+          <span>Those along the lower edge have no known coordinates.</span>
         )}
       </figcaption>
     </figure>
   )
 }
 
-const placeOf = ({ longitude, latitude }: Region): [number, number] | undefined =>
-  longitude === undefined || latitude === undefined ? undefined : [longitude, latitude]
-
-function layOut(regions: readonly Region[], size: Size) {
+/** The regions of a site have their markers in a row, and their names below each other in one label. */
+function layOut(sites: readonly Site[], size: Size) {
   const isNarrow = size.width < NARROW
   const radius = isNarrow ? 11 : 16
+  const pitch = 2.3 * radius
   const { land, grid, pointOf } = project(
-    regions.map(placeOf).filter((place) => place !== undefined),
+    sites.map(({ place }) => place).filter((place) => place !== undefined),
     size,
   )
-  const unplaced = regions.filter((region) => placeOf(region) === undefined)
-  const wanted = regions.map((region): Point => {
-    const place = placeOf(region)
-    if (place !== undefined) return pointOf(place)
-    return { x: (size.width * (unplaced.indexOf(region) + 1)) / (unplaced.length + 1), y: size.height - 5 * radius }
+  const unplaced = sites.filter(({ place }) => place === undefined)
+  const wanted = sites.map((site): Point => {
+    if (site.place !== undefined) return pointOf(site.place)
+    return { x: (size.width * (unplaced.indexOf(site) + 1)) / (unplaced.length + 1), y: size.height - 5 * radius }
   })
-  const markers = spread(wanted, 2.6 * radius).map((point, at) => {
-    const letters = Math.max(11, (regions[at]?.region.length ?? 0) + 2)
+  const longestRow = Math.max(1, ...sites.map(({ regions }) => regions.length))
+  const rows = spread(wanted, (longestRow - 1) * pitch + 2.6 * radius).map((point, at) => {
+    const { name = '', regions = [] } = sites[at] ?? {}
+    const count = Math.max(1, regions.length)
+    const letters = Math.max(11, name.length + (count > 1 ? 5 : 2), ...regions.map(({ region }) => region.length + 2))
+    // With several regions, the label has a heading.
+    const lines = count > 1 ? count + 0.5 : 1
     return {
       ...point,
-      label: isNarrow ? { width: letters * 6.4, height: 34 } : { width: letters * 7.4 + 20, height: 46 },
+      width: (count - 1) * pitch + 2 * radius + 12,
+      height: 2 * radius + 12,
+      markers: Array.from({ length: count }, (_, nth) => ({
+        x: point.x + (nth - (count - 1) / 2) * pitch,
+        y: point.y,
+      })),
+      label: isNarrow
+        ? { width: letters * 6.4, height: 34 * lines }
+        : { width: letters * 7.4 + 20, height: 46 * lines },
     }
   })
-  return { isNarrow, radius, land, grid, markers, labels: placeLabels(markers, radius + 6, size) }
+  return { isNarrow, radius, land, grid, rows, labels: placeLabels(rows, size) }
 }
 
-function Drawing({ world, crossings, size }: MapProps & { readonly size: Size }): JSX.Element {
+interface DrawingProps extends MapProps {
+  readonly sites: readonly Site[]
+  readonly size: Size
+}
+
+function Drawing({ world, crossings, sites, size }: DrawingProps): JSX.Element {
   const { width, height } = size
-  const where = JSON.stringify(world.regions.map((region) => [region.region, placeOf(region)]))
-  const layout = useMemo(() => layOut(world.regions, size), [where, width, height])
-  const { isNarrow, radius, land, grid, markers, labels } = layout
+  const where = JSON.stringify(
+    sites.map(({ name, place, regions }) => [name, place, regions.map(({ region }) => region)]),
+  )
+  const { isNarrow, radius, land, grid, rows, labels } = useMemo(() => layOut(sites, size), [where, width, height])
   const [pointed, point] = useState<string>()
-  const placed = world.regions.flatMap((region, index) => {
-    const [at, label] = [markers[index], labels[index]]
-    return at && label ? [{ id: region.region, region, at, label }] : []
+  const shown = sites.flatMap((site, index) => {
+    const [row, label] = [rows[index], labels[index]]
+    return row && label ? [{ site, row, label }] : []
   })
+  const placed = shown.flatMap(({ site, row }) =>
+    site.regions.map((region, nth) => ({ id: region.region, region, at: row.markers[nth] ?? row })),
+  )
+  const witnesses = shown.flatMap(({ site: { witness }, row }) => (witness ? [{ witness, at: row }] : []))
   const step = isNarrow ? DOT_GRID.narrow : DOT_GRID.wide
   return (
     <>
@@ -126,15 +155,28 @@ function Drawing({ world, crossings, size }: MapProps & { readonly size: Size })
         <Lines
           world={world}
           crossings={crossings}
-          points={new Map(placed.map(({ id, at }) => [id, at]))}
+          points={
+            new Map<string, Point>([
+              ...placed.map(({ id, at }) => [id, at] as const),
+              ...witnesses.map(({ witness, at }) => [witness.witness, at] as const),
+            ])
+          }
           pointed={pointed}
         />
         {placed.map(({ id, region, at }) => (
           <Marker key={id} region={region} at={at} radius={radius} />
         ))}
+        {witnesses.map(({ witness, at }) => (
+          <path
+            key={witness.witness}
+            class={`map-witness ${witness.rttMs === undefined ? 'silent' : ''}`}
+            d="M0-1L1 0L0 1L-1 0Z"
+            transform={`translate(${at.x} ${at.y}) scale(${0.7 * radius})`}
+          />
+        ))}
       </svg>
-      {placed.map(({ id, region, label }) => (
-        <Label key={id} region={region} box={label} leads={world.global?.leader === id} point={point} />
+      {shown.map(({ site, label }) => (
+        <Label key={site.name} site={site} box={label} leader={world.global?.leader} point={point} />
       ))}
     </>
   )
@@ -169,31 +211,47 @@ function stateText({ state, silentMs, rangesOwned }: Region): string {
 }
 
 interface LabelProps {
-  readonly region: Region
+  readonly site: Site
   readonly box: Box
-  readonly leads: boolean
+  /** The region or witness of the global leader. */
+  readonly leader: string | undefined
   readonly point: (region: string | undefined) => void
 }
 
-function Label({ region, box, leads, point }: LabelProps): JSX.Element {
-  const [enter, leave] = [() => point(region.region), () => point(undefined)]
+const witnessText = ({ rttMs }: Witness): string => (rttMs === undefined ? 'witness, no answer' : 'witness')
+
+function Label({ site: { name, regions, witness }, box, leader, point }: LabelProps): JSX.Element {
+  const leave = (): void => point(undefined)
+  const title = (id: string): JSX.Element => (
+    <strong>
+      {id} {id === leader && <Icon name="star" />}
+    </strong>
+  )
   return (
-    <div
-      class={`map-label ${region.state}`}
-      style={{ left: `${box.x}px`, top: `${box.y}px` }}
-      onPointerEnter={enter}
-      onPointerLeave={leave}
-      onFocusIn={enter}
-      onFocusOut={leave}
-    >
-      <Link href={href(['regions', region.region])} title={region.displayName}>
-        <strong>
-          {region.region} {leads && <Icon name="star" />}
-        </strong>
-        <span>
-          {region.state === 'impaired' && <Icon name="warn" />} {stateText(region)}
-        </span>
-      </Link>
+    <div class="map-label" style={{ left: `${box.x}px`, top: `${box.y}px` }} onPointerLeave={leave} onFocusOut={leave}>
+      {regions.length > 1 && <p class="map-site">Site {name}</p>}
+      {regions.map((region) => (
+        <Link
+          key={region.region}
+          class={region.state}
+          href={href(['regions', region.region])}
+          title={region.displayName}
+          onPointerEnter={() => point(region.region)}
+          onFocus={() => point(region.region)}
+        >
+          {title(region.region)}
+          <span>
+            {regions.length > 1 && <i class={`map-hue ${hueOf(region.region)}`} />}
+            {region.state === 'impaired' && <Icon name="warn" />} {stateText(region)}
+          </span>
+        </Link>
+      ))}
+      {witness && (
+        <div class={witness.rttMs === undefined ? 'late' : ''}>
+          {title(name)}
+          <span>{witnessText(witness)}</span>
+        </div>
+      )}
     </div>
   )
 }

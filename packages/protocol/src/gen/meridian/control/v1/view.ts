@@ -47,6 +47,19 @@ export interface Overview {
   /** Absent: automatic takeovers are not paused. */
   pause: PauseOverview | undefined;
   drillsAllowed: boolean;
+  witnesses: WitnessOverview[];
+}
+
+/** A voter of the global tier that has no servers and no data. */
+export interface WitnessOverview {
+  witness: string;
+  /** Degrees, if a known cloud region or city has this name. */
+  latitude?: number | undefined;
+  longitude?:
+    | number
+    | undefined;
+  /** The median round trip from this server, ms. Absent: the witness has not answered it lately. */
+  rttMs?: number | undefined;
 }
 
 export interface GlobalTierOverview {
@@ -99,6 +112,8 @@ export interface RegionOverview {
     | undefined;
   /** `host:port` of the HTTP API, and so of the console, of each of its servers. */
   httpAddresses: string[];
+  /** Regions at one site can be lost together. By default, it is the region's own name. */
+  site: string;
 }
 
 export interface RegionCounts {
@@ -589,6 +604,7 @@ function createBaseOverview(): Overview {
     ranges: 0,
     pause: undefined,
     drillsAllowed: false,
+    witnesses: [],
   };
 }
 
@@ -638,6 +654,9 @@ export const Overview: MessageFns<Overview> = {
     }
     if (message.drillsAllowed !== false) {
       writer.uint32(120).bool(message.drillsAllowed);
+    }
+    for (const v of message.witnesses) {
+      WitnessOverview.encode(v!, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -775,6 +794,93 @@ export const Overview: MessageFns<Overview> = {
             message.drillsAllowed = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.witnesses.push(WitnessOverview.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWitnessOverview(): WitnessOverview {
+  return { witness: "", latitude: undefined, longitude: undefined, rttMs: undefined };
+}
+
+export const WitnessOverview: MessageFns<WitnessOverview> = {
+  encode(message: WitnessOverview, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.witness !== "") {
+      writer.uint32(10).string(message.witness);
+    }
+    if (message.latitude !== undefined) {
+      writer.uint32(17).double(message.latitude);
+    }
+    if (message.longitude !== undefined) {
+      writer.uint32(25).double(message.longitude);
+    }
+    if (message.rttMs !== undefined) {
+      writer.uint32(33).double(message.rttMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WitnessOverview {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWitnessOverview();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.witness = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.latitude = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.longitude = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.rttMs = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -887,6 +993,7 @@ function createBaseRegionOverview(): RegionOverview {
     works: [],
     lastDrill: undefined,
     httpAddresses: [],
+    site: "",
   };
 }
 
@@ -936,6 +1043,9 @@ export const RegionOverview: MessageFns<RegionOverview> = {
     }
     for (const v of message.httpAddresses) {
       writer.uint32(122).string(v!);
+    }
+    if (message.site !== "") {
+      writer.uint32(130).string(message.site);
     }
     return writer;
   },
@@ -1071,6 +1181,14 @@ export const RegionOverview: MessageFns<RegionOverview> = {
             }
 
             message.httpAddresses.push(reader.string());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.site = reader.string();
             continue;
           }
         }

@@ -245,7 +245,7 @@ export interface Crossing {
 }
 
 export interface Remedy {
-  /** "directory", "foreign-key", "index", "tenant-condition" or "other". */
+  /** "directory", "foreign-key", "index", "tenant-condition" or "other". "none": a region's own tenants need no change. */
   kind: string;
   text: string;
   /** The tables to make directory tables. */
