@@ -1,7 +1,7 @@
 import { counted } from '@meridian/topology'
 import type { SchemaAdvice } from './gen/meridian/tax/v1/tenant_tax.ts'
 
-const NAMED_MAX = 15
+const NAMED_MAX = 10
 
 /** Describes changes of the schema, as `meridian tax statements` and the dry run of a move print them. */
 export function adviceLines(advice: readonly SchemaAdvice[]): string[] {

@@ -62,9 +62,19 @@ it("counts the refusals of the proxy and the fence without literals, and none of
   const own = ['select 1 / 0', 'select count(*) from pg_class for update']
   const notify = `notify news, 'secret' /* secret */`
   const mixed = ['begin', `insert into notes values (100, 7, 'secret')`, GLOBAL, 'rollback']
-  const { refused } = await countsOf([...own, notify, notify, ...mixed], 'shop/100')
-  expect(refused.list()).toMatchObject([
+  const seen = await countsOf([...own, notify, notify, ...mixed], 'shop/100')
+  expect(seen.crossings()[0]).toMatchObject({ text: 'notify news, ?', outcome: 'refused', reason: 'outside-home' })
+  expect(seen.refused.list()).toMatchObject([
     { text: 'notify news, ?', sqlstate: '0A000', calls: 2, cause: expect.stringContaining('outside the home') },
     { text: 'insert into people values (?)', calls: 1, cause: expect.stringContaining('global rows') },
   ])
+})
+
+it('counts a statement that goes to another region once, also after a replay', async () => {
+  const distant = `update notes set body = 'secret' where tenant = 100`
+  const seen = await countsOf([WRITE, distant, 'begin', 'select 1', distant, 'select 2', 'rollback'])
+  expect(seen.crossings()).toMatchObject([
+    { text: 'update notes set body = ? where tenant = ?', outcome: 'forwarded', reason: 'writes-tenant', calls: 2 },
+  ])
+  expect(seen.totals.forwarded.ms).toBeGreaterThan(0)
 })

@@ -15,11 +15,12 @@ const SCHEMA = `
   create table posts (id bigserial primary key, org_id bigint not null references orgs, parent_id bigint, title text, body text);
   create table comments (org_id bigint not null, post_id bigint, about bigint, body text);
   create table files (org_id bigint not null, post_id bigint, post_type text);
+  create table pins (org_id bigint, post_id bigint references posts, user_id bigint);
   create view memberships as select * from members`
 const tenantTable = (name: string) => ({ schema: 'public', name, column: name === 'orgs' ? 'id' : 'org_id' })
 const LISTED = [
   { schema: 'public', name: 'users', column: '' },
-  ...['orgs', 'members', 'teams', 'posts', 'comments', 'files'].map(tenantTable),
+  ...['orgs', 'members', 'teams', 'posts', 'comments', 'files', 'pins'].map(tenantTable),
   { ...tenantTable('Team keys'), via: ['team_id'] },
 ]
 const FORWARDED = { outcome: 'forwarded', reason: 'needs-complete-copy', why: '' } as const
@@ -54,6 +55,7 @@ it.each([
   ['select from memberships where user_id = 7', ['directory members']],
   ['select from orgs o join members m on m.org_id = o.id where m.user_id = 7', ['directory members']],
   [PUBLIC_POSTS, ['directory orgs']],
+  ['select from posts where id in (select post_id from pins where user_id = 7)', ['directory pins']],
   [`select from orgs where slug = 'acme'`, ['directory orgs']],
   [`select from teams where name = 'a'`, ['directory Team keys,teams']],
   ['delete from posts where org_id in (select org_id from members where user_id = 7)', ['directory members']],
@@ -63,7 +65,7 @@ it.each([
   [`select from orgs where upper(slug) = upper('a')`, ['index']],
   // A foreign key would refuse the files of other types, and a written table is no candidate for the directory.
   [`delete from files where post_id = 7 and post_type = 'Post'`, ['tenant-condition files.org_id']],
-  ['select from posts where id = 7', ['tenant-condition posts.org_id']],
+  ['select from posts where id = 7', ['none']],
 ])('advises on %s, and forgets the statement once the advice is followed', async (sql, expected) => {
   const seen = await seenAfter(sql)
   const [{ remedies }] = seen.crossings()
@@ -77,7 +79,7 @@ it.each([
   seen.useCatalog(await catalogWith(remedies.flatMap(({ tables }) => tables.map(({ name }) => name))))
   await admin.query('rollback')
   await seen.advise()
-  const calls = remedies[0].kind === 'tenant-condition' ? 1 : 0
+  const calls = ['tenant-condition', 'none'].includes(remedies[0].kind) ? 1 : 0
   expect(new Set([...seen.crossings(), ...seen.list()].map((each) => each.calls))).toEqual(new Set([calls]))
 })
 
@@ -89,6 +91,12 @@ it('names the columns that would leave the region, and no value', async () => {
   expect(JSON.stringify([seen.list(), seen.crossings()].flat().map(({ agoMs: _, ...rest }) => rest))).not.toMatch(
     /secret|987654/,
   )
+})
+
+it('counts the cursors that a driver numbers as one statement', () => {
+  const seen = new SeenStatements()
+  for (const n of [1, 2]) seen.cross(analyze(`declare "_curs_13996_${n}" cursor for select from posts`), FORWARDED)
+  expect(seen.crossings()).toMatchObject([{ text: 'declare ? cursor for select from posts', calls: 2 }])
 })
 
 it.each([

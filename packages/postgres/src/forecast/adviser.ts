@@ -36,6 +36,9 @@ export function riskOf(analysis: StatementAnalysis): number {
   return pins.some(({ key }) => key) ? RISK.rare : RISK.none
 }
 
+/** A table that would take more tables than this into the directory, with its children, is content and no index of tenants. */
+const DIRECTORY_TABLES_MAX = 10
+
 /** The changes of one trial. */
 interface Changes {
   readonly directory: readonly Table[]
@@ -58,7 +61,7 @@ export class Adviser {
   /** @param pause called before each analysis, so that the caller can limit the share of its time that advice takes */
   constructor(catalogJson: string, pause: () => Promise<void>) {
     this.#stored = JSON.parse(catalogJson) as StoredCatalog
-    this.#catalog = parseCatalog(catalogJson)
+    this.#catalog = parseCatalog(this.#stored)
     this.#analyzer = new Analyzer(this.#catalog)
     this.#pause = pause
   }
@@ -90,6 +93,7 @@ export class Adviser {
     const readOnly: Table[] = []
     const onlyReads = !analysis.writes.has('tenant') && !analysis.locks.has('tenant')
     for (const table of tables) {
+      if (this.#withChildren([table]).length > DIRECTORY_TABLES_MAX) continue
       const changed = onlyReads ? analysis : await this.#analyzeWith(analysis.shape, { directory: [table], keys: [] })
       if (changed !== undefined && (onlyReads || !usesHome(changed))) readOnly.push(table)
     }
@@ -158,8 +162,7 @@ export class Adviser {
         }))
       return added.length === 0 ? relation : { ...relation, foreignKeys: [...relation.foreignKeys, ...added] }
     })
-    return new Analyzer(parseCatalog(JSON.stringify({ ...this.#stored, listed, relations }))).analyzeBriefly(shape)
-      ?.analysis
+    return new Analyzer(parseCatalog({ ...this.#stored, listed, relations })).analyzeBriefly(shape)?.analysis
   }
 }
 
@@ -184,14 +187,22 @@ const directoryRemedy = (tables: readonly Table[]): Remedy =>
 /** Names the tenant columns that the statement should compare. */
 function conditionFor(analysis: StatementAnalysis, tables: readonly Table[]): Remedy {
   const loose = tables.filter(({ stored }) =>
-    (analysis.probePlan?.uses.filter(({ table }) => quoteTable(table) === quoteTable(stored)) ?? [undefined]).some(
-      (use) => use?.pins?.every(({ key }) => key === undefined) !== true,
-    ),
+    (
+      analysis.probePlan?.uses.filter(
+        ({ table, isBranch }) => !isBranch && quoteTable(table) === quoteTable(stored),
+      ) ?? [undefined]
+    ).some((use) => use?.pins?.every(({ key }) => key === undefined) !== true),
   )
   const columns = loose.map(({ label, tenant }) => `${label}.${tenant}`).join(' and ') || 'each tenant column'
+  const risk = riskOf(analysis)
+  if (risk < RISK.onMiss)
+    return remedy(
+      'none',
+      `No change is needed for a region's own tenants. It needs another region only if its rows are missing, or are that region's.`,
+    )
   const otherwise =
-    riskOf(analysis) === RISK.always
+    risk === RISK.always
       ? "If it is meant for all tenants, run it in each region, after SET meridian.rows = 'owned'."
-      : "It needs another region only if its rows are missing here, or are that region's."
+      : 'It needs another region whenever it finds no row.'
   return remedy('tenant-condition', `Add a condition on ${columns}. ${otherwise}`)
 }

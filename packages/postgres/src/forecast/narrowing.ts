@@ -19,8 +19,11 @@ export function mayProbesNarrow({ probePlan }: StatementAnalysis, extent: 'local
   const narrows = (filter: Filter, use: PlannedUse): boolean => {
     if ('parts' in filter) return filter.parts[filter.kind === 'and' ? 'some' : 'every']((part) => narrows(part, use))
     if (filter.kind === 'null-parameter') return true
+    // If this database owns a row for each value of a unique column, no other has one.
+    if (filter.kind === 'join' && filter.isKey === true) return narrowed.has(filter.source.use)
     if (extent === 'local' && use.tenant !== undefined && filter.column !== use.tenant.column) return false
-    if (filter.kind === 'join') return narrowed.has(filter.source.use)
+    // Texts of a tenant's rows (`isContent`) are not sent to other regions.
+    if (filter.kind === 'join') return narrowed.has(filter.source.use) && filter.isContent !== true
     return extent === 'remote' || (filter.kind === 'is' ? filter.value !== 'not null' : MATCHING.has(filter.operator))
   }
   for (let before = -1; before < narrowed.size;) {
@@ -28,5 +31,5 @@ export function mayProbesNarrow({ probePlan }: StatementAnalysis, extent: 'local
     for (const [at, use] of probePlan.uses.entries())
       if (use.pins !== undefined || narrows(use.filter, use)) narrowed.add(at)
   }
-  return probePlan.uses.every(({ tenant }, at) => tenant === undefined || narrowed.has(at))
+  return probePlan.uses.every(({ tenant, isBranch }, at) => tenant === undefined || isBranch || narrowed.has(at))
 }

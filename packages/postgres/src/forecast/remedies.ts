@@ -7,7 +7,7 @@ import type { StatementAnalysis } from '../statements/analysis.ts'
 
 /** A remedy has names of the schema, and no values, so it may leave its region. */
 export interface Remedy {
-  readonly kind: 'directory' | 'foreign-key' | 'index' | 'tenant-condition' | 'other'
+  readonly kind: 'directory' | 'foreign-key' | 'index' | 'tenant-condition' | 'none' | 'other'
   /** Whole sentences. */
   readonly text: string
   /** The tables to make directory tables, with the columns that every region would then store. */

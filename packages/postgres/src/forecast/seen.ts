@@ -55,7 +55,7 @@ const ADVICE_SHARE = { first: 0.25, firstMs: 20_000, later: 0.01 }
  */
 export function shownText(shape: string): string {
   // In order: replace values but not the digits in names, collapse white space, shorten lists of values, drop the space before
-  // `)`, remove needless quotes, and cut long select lists.
+  // `)`, remove needless quotes, cut long select lists, and drop the name of a cursor if it is numbered.
   const text = shape
     .replaceAll(/"[^"]*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|(''|\$?\d+)/g, (token, value) => (value ? '?' : token))
     .replaceAll(/[\s\p{C}]+/gu, ' ')
@@ -64,6 +64,7 @@ export function shownText(shape: string): string {
     .replaceAll(/"([a-z_][a-z\d_]*)"/g, '$1')
     .replaceAll(/\b(select) (?:(?! from )[^()]){60,}? (from) /gi, '$1 ... $2 ')
     .trim()
+    .replace(/^(declare) \S*\d\S*/i, '$1 ?')
   if (text.length <= TEXT_CHARS_MAX) return text
   return `${text.slice(0, TEXT_CHARS_MAX / 3)} ... ${text.slice(-(TEXT_CHARS_MAX * 2) / 3)}`.toWellFormed()
 }

@@ -26,6 +26,8 @@ const lineOf = (fate: string, { text, region, why, effect, calls, remedies }: Br
     ...remedies.map((remedy) => remedy.text),
   ].join(' ')
 
+const needsRemedy = ({ remedies }: BrokenStatement): boolean => remedies[0]?.kind !== 'none'
+
 function linesOf(fate: string, statements: readonly BrokenStatement[]): string[] {
   const more = statements.length - NAMED_MAX
   return [
@@ -91,6 +93,7 @@ export async function brokenBy(
     'statements that name no tenant may be refused after this change, because their rows may then be in several databases, as for an UPDATE of all tenants. ' +
     `${broken.length + risky.length + ofMixed.length + unknown.length === 0 ? 'No recorded statement would be refused, but the' : 'The'} proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. ` +
     'To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run'
+  const harmless = [...risky, ...forwarded].filter((each) => !needsRemedy(each))
   const advice = adviceFor([...broken, ...risky, ...forwarded])
   return {
     advice,
@@ -99,11 +102,16 @@ export async function brokenBy(
     forwardedStatements: forwarded.slice(0, LISTED_MAX),
     warnings: [
       ...linesOf(REFUSED, broken),
-      ...linesOf('may be refused in', risky),
+      ...linesOf('may be refused in', risky.filter(needsRemedy)),
       ...ofMixed
         .slice(0, NAMED_MAX)
         .map((each) => lineOf(`counted only for other tenants so far, but ${REFUSED}`, each)),
-      ...linesOf('would be forwarded across the WAN from', forwarded),
+      ...linesOf('would be forwarded across the WAN from', forwarded.filter(needsRemedy)),
+      ...(harmless.length > 0
+        ? [
+            `${counted(harmless.length, 'other statement')} would need another region only for missing rows, or for the rows of that region. --json lists them`,
+          ]
+        : []),
       ...twoPhase.slice(0, NAMED_MAX).map((each) => lineOf('would commit across the WAN in', each)),
       ...adviceLines(advice),
       ...migrationWarnings(ranges.list(keyspace), outcome),

@@ -27,3 +27,19 @@ it.each([
   const [need, route] = statement.split(' ')
   expect(fatesIn(region)?.({ need, route })?.kind).toBe(expected)
 })
+
+it.each([
+  [
+    'an opposite restriction',
+    ['us eu', 'eu'],
+    'us',
+    { need: 'complete-copy', route: 'forwarded', dependsOnRows: true },
+  ],
+  ['a first restriction', ['us eu'], 'eu', { need: 'complete-copy', route: 'owner', dependsOnRows: true }],
+  ['a first restriction', ['us eu'], 'eu', { need: 'row-in-copy' }],
+  ['a move', ['us eu'], 'eu us', { need: 'rows-of-one-owner', route: 'probed', dependsOnRows: true }],
+])('only warns of what %s breaks for certain rows: case %#', (_, others, to, statement) => {
+  const [staying, change] = [others.map(placed), { from: placed('us eu'), to: placed(to) }]
+  const fatesIn = fatesOf([...staying, change.from], { home: undefined, changes: [change], staying: () => staying })
+  expect(fatesIn('us')?.(statement)?.kind).toBe('risky')
+})

@@ -9,9 +9,11 @@ import { persistently } from '../../change/following.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { wholeNumber } from '../../input/whole-number.ts'
+import { printable } from '../../print/printable.ts'
 import { callOptions } from '../../change/range-results.ts'
 
 const LIMIT = { default: 20, max: 1000 }
+const HOUR_MS = 3_600_000
 
 interface Options {
   readonly since?: number
@@ -55,9 +57,15 @@ async function show(
   const { terminal } = context
   await using connection = await connect(context, { need: 'nothing' })
   const request = { keyspace, sinceMs: since, limit, tenants: [] }
-  const answer = await persistently(context, () =>
-    connection.client.calls.of(TenantTaxServiceDefinition, callOptions(context)).listTenantTax(request),
-  )
+  const service = () => connection.client.calls.of(TenantTaxServiceDefinition, callOptions(context))
+  const [answer, crossings] = await Promise.all([
+    persistently(context, () => service().listTenantTax(request)),
+    // The statements only add a hint, and a server of 0.7.0 cannot list them.
+    service()
+      .listCrossings({ keyspace, sinceMs: since || HOUR_MS })
+      .catch(() => undefined),
+  ])
+  const costliest = crossings?.statements.find(({ totalMs }) => totalMs > 0)
   const { tenantTaxJson, tenantTaxLines } = await import('./print-tenants.ts')
   if (html !== undefined) {
     const { tenantTaxPage } = await import('./tenants-page.ts')
@@ -66,9 +74,13 @@ async function show(
     })
   }
   terminal.show(
-    () => tenantTaxJson(keyspace, answer),
+    () => ({ ...tenantTaxJson(keyspace, answer), costliestStatement: costliest ?? null }),
     () => tenantTaxLines(answer, terminal.layout),
   )
+  if (costliest !== undefined)
+    terminal.note(
+      `the costliest statement across the WAN is: ${printable(costliest.text)}. See: meridian tax statements ${keyspace}`,
+    )
   if (html !== undefined) terminal.note(`page written: ${html}`)
   if (answer.unknown.length > 0) context.exitWith(EXIT_CODES.findings)
 }
