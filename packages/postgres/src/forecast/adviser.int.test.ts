@@ -16,11 +16,16 @@ const SCHEMA = `
   create table comments (org_id bigint not null, post_id bigint, about bigint, body text);
   create table files (org_id bigint not null, post_id bigint, post_type text);
   create table pins (org_id bigint, post_id bigint references posts, user_id bigint);
+  create table login_client (id text primary key, org_id bigint not null);
+  create table scopes (org_id bigint not null, client_id text references login_client);
+  create table consents (org_id bigint not null, client_id text);
   create view memberships as select * from members`
 const tenantTable = (name: string) => ({ schema: 'public', name, column: name === 'orgs' ? 'id' : 'org_id' })
 const LISTED = [
   { schema: 'public', name: 'users', column: '' },
-  ...['orgs', 'members', 'teams', 'posts', 'comments', 'files', 'pins'].map(tenantTable),
+  ...['orgs', 'members', 'teams', 'posts', 'comments', 'files', 'pins', 'login_client', 'scopes', 'consents'].map(
+    tenantTable,
+  ),
   { ...tenantTable('Team keys'), via: ['team_id'] },
 ]
 const FORWARDED = { outcome: 'forwarded', reason: 'needs-complete-copy', why: '' } as const
@@ -60,17 +65,19 @@ it.each([
   [`select from teams where name = 'a'`, ['directory Team keys,teams']],
   ['delete from posts where org_id in (select org_id from members where user_id = 7)', ['directory members']],
   ['select from comments where post_id = 7', ['foreign-key comments.post_id to posts']],
+  [`delete from consents where client_id = 'c1'`, ['foreign-key consents.client_id to login_client']],
   ['select from posts where parent_id = 7 for update', ['foreign-key posts.parent_id to posts']],
   ['select from comments c join posts p on p.id = c.about where p.org_id = 1', ['foreign-key comments.about to posts']],
   [`select from orgs where upper(slug) = upper('a')`, ['index']],
   // A foreign key would refuse the files of other types, and a written table is no candidate for the directory.
   [`delete from files where post_id = 7 and post_type = 'Post'`, ['tenant-condition files.org_id']],
   ['select from posts where id = 7', ['none']],
+  [`select from login_client where id = 'c1'`, ['none']],
 ])('advises on %s, and forgets the statement once the advice is followed', async (sql, expected) => {
   const seen = await seenAfter(sql)
   const [{ remedies }] = seen.crossings()
   const named = remedies.map(({ kind, text, tables }) =>
-    `${kind} ${tables.map(({ name }) => name).join() || (/\w+\.\w+(?: to \w+)?/.exec(text) ?? '')}`.trim(),
+    `${kind} ${tables.map(({ name }) => name).join() || (/\w+\.\w+(?: to \w+)?/.exec(text)?.[0] ?? '')}`.trim(),
   )
   expect(named).toEqual(expected)
 
@@ -88,7 +95,7 @@ it('names the columns that would leave the region, and no value', async () => {
   const remedies = [{ tables: [{ name: 'members', columns: ['org_id', 'user_id'] }] }]
   expect(seen.crossings()).toMatchObject([{ calls: 1, totalMs: 5, remedies }])
   expect(seen.list()).toMatchObject([{ need: 'complete-copy', remedies }])
-  expect(JSON.stringify([seen.list(), seen.crossings()].flat().map(({ agoMs: _, ...rest }) => rest))).not.toMatch(
+  expect(JSON.stringify([seen.list(), seen.crossings()].flat().map((each) => ({ ...each, agoMs: 0 })))).not.toMatch(
     /secret|987654/,
   )
 })

@@ -31,8 +31,10 @@ export const RISK = {
 export function riskOf(analysis: StatementAnalysis): number {
   const { reach, pins } = analysis
   if (reach === 'open') return mayProbesNarrow(analysis, 'local') ? RISK.rare : RISK.always
-  // A reusable key is neither a generated id nor a UUID. A number is the id of a row that the application has seen.
-  if (pins.some(({ key, type }) => key?.isReusable === true && type === 'text')) return RISK.onMiss
+  // A reusable key is neither a generated id nor a UUID. But a number, or a text in a column `id`, is
+  // the id of a row that the application has seen.
+  if (pins.some(({ key, type }) => key?.isReusable === true && type === 'text' && key.column !== 'id'))
+    return RISK.onMiss
   return pins.some(({ key }) => key) ? RISK.rare : RISK.none
 }
 

@@ -242,7 +242,9 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     }
     return [...byText.values()].toSorted((a, b) => b.calls - a.calls || a.text.localeCompare(b.text))
   }
-  const needy = ranked((analysis) => needsOf(analysis).map(({ dependsOnRows: _, ...needed }) => needed))
+  const needy = ranked((analysis) =>
+    needsOf(analysis).map(({ need, why, route }) => ({ need, why, ...(route && { route }) })),
+  )
   const having = (...needs: (Need | null)[]): RankedStatement[] => needy.filter(({ need }) => needs.includes(need))
   const unknown = [...unseen, ...unparsedNotes(unparsed)]
   const isIdle =

@@ -82,13 +82,21 @@ export function suggestedKeys(
   )
 }
 
-/** Returns the table to which a column such as `category_id` refers by the conventions of ORMs: `category` or `categories`. */
+/**
+ * Returns the table to which a column such as `category_id` refers by the conventions of ORMs: `category` or `categories`. If
+ * there is none, it is the one to which all foreign keys on columns of that name refer.
+ */
 function targetByName(table: Table, column: string, catalog: Catalog): Table | undefined {
   if (OF_OWN_TABLE.has(column)) return table
   const stem = /^(.+)(?:_id|Id)$/.exec(column)?.[1]
   if (stem === undefined) return undefined
   const names = [stem, `${stem}s`, `${stem}es`, stem.replace(/y$/, 'ies')]
-  return names.map((name) => tableOf(catalog, { schema: table.stored.schema, name })).find(Boolean)
+  const named = names.map((name) => tableOf(catalog, { schema: table.stored.schema, name })).find(Boolean)
+  if (named !== undefined) return named
+  const all = [...catalog.tables.values()].flat()
+  const alike = all.flatMap(({ stored }) => stored.foreignKeys).filter(({ columns }) => columns.join() === column)
+  const [only, other] = new Set(alike.map(({ target }) => target))
+  return other === undefined ? all.find(({ stored }) => stored.id === only) : undefined
 }
 
 function isPossible({ table, column, target, targetColumn }: MissingKey): boolean {
