@@ -36,6 +36,8 @@ export const NONE: Found = new Map()
 export function ownerOf(named: Named | undefined, found: Found, address: string, destinations: Destinations): Owned {
   if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return { owner: 'unknown' }
   if (named.lookUps.some((sql) => !found.has(sql))) return { owner: 'unasked' }
+  // The children of a global row may belong to any tenant.
+  for (const [sql, global] of named.openIf ?? []) if (found.get(sql) === global) return { owner: 'unknown' }
   const tenants: readonly (string | undefined)[] =
     named.lookUps.length === 0 ? named.tenants : [...named.tenants, ...named.lookUps.map((sql) => found.get(sql))]
   let place: Owned = { owner: 'here' }
