@@ -355,7 +355,8 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   // Probes run before the text, so they would miss what an earlier statement of it writes.
   const probePlan = isLoose && isSingle && (doubt ?? unproven) === undefined ? probePlanOf(found, onlyReads) : undefined
   // Global rows may then come from a copy, for which the rules of global tables apply.
-  if (probePlan?.readsGlobalRows === true) effects.touches.add('global')
+  if (probePlan?.readsGlobalRows === true || confinement.pins.some(({ orGlobal }) => orGlobal))
+    effects.touches.add('global')
   return {
     shape,
     ...confinement,

@@ -16,7 +16,7 @@ import { useOf } from './pins.ts'
 import type { Condition, Equality } from './pins.ts'
 import { acceptsNull, predicateOf } from './predicates.ts'
 import type { Query } from './routine-body.ts'
-import { meaningOf, namesOf, NO_OUTPUTS } from './scope.ts'
+import { mayConflictElsewhere, meaningOf, namesOf, NO_OUTPUTS } from './scope.ts'
 import type { Column, Origin, Outputs, Scope, Use } from './scope.ts'
 import { settingArgument, settingIn, settingOfCall } from './setting-pins.ts'
 import { filteredUses, isEmptyWithoutMatch } from './subqueries.ts'
@@ -144,8 +144,11 @@ export class Conditions {
     // The list may have the type `text`, and so be compared by an operator of the application.
     if (!type || (hasMixedEquality === true && insert === undefined)) return
     // `unnest` pads a short array with NULLs, and a row without this parent may still have a tenant.
-    const isOnlySource = table.via.length === 1 && table.via[0] === target.name
-    const mayBeNull = target.name === table.tenant || isOnlySource || tenantSources?.includes(target.name) === true
+    const isOnlySource = table.via.length === 1 && table.via[0] === target.name && table.parents.has(target.name)
+    const mayBeNull =
+      target.name === table.tenant ||
+      isOnlySource ||
+      (insert === 'plain' && tenantSources?.includes(target.name) === true)
     if (insert !== undefined && !notNull && !mayBeNull) return
     const slots = source.slotsAs(type)
     if (slots !== undefined) this.#addEquality(target, slots)
@@ -291,7 +294,7 @@ export class Conditions {
     const { constants, query } = this.#bindings
     const name = (query && settingIn(query, source, type)) ?? settingOfCall(source, type, this.#catalog)
     const slots = name === undefined ? constants?.slotsOf(settingArgument(source, type), 'text') : []
-    if (slots === undefined || use.insert === 'blind') return
+    if (slots === undefined || mayConflictElsewhere(use)) return
     const setting = { ...(name !== undefined && { name }), condition: 'true' }
     this.#found.settingPins.set(use, { slots, type, isInserted: false, setting })
   }

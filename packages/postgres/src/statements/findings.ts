@@ -92,15 +92,22 @@ export class Findings {
     return locked.length > 0
   }
 
+  /** Every owner can read global rows, but a use that needs the owner of its rows must not reach them unawares. */
+  #pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use, Pin>): Map<Use, readonly Pin[]> {
+    const byUse = pinsOf(conditions, given, this.strayColumns.size === 0)
+    for (const use of this.targets) if (byUse.get(use)?.some(({ orGlobal }) => orGlobal)) byUse.delete(use)
+    return byUse
+  }
+
   /**
    * @param doubt why the statement may reach rows beside its uses
    * @param given pins that hold without an equality
    */
   confinement(doubt: string | undefined, given: ReadonlyMap<Use, Pin> = new Map()): Confinement {
-    let byUse = pinsOf(this.conditions, given)
+    let byUse = this.#pinsOf(this.conditions, given)
     // The pins that have been found go first, because a tenant or key of its own says more about a use than an OR does.
     if (doubt === undefined && this.uses.keys().some((use) => !byUse.has(use)) && this.byBranch.length > 0)
-      byUse = new Map([...pinsOf([...this.conditions, ...this.byBranch], given), ...byUse])
+      byUse = new Map([...this.#pinsOf([...this.conditions, ...this.byBranch], given), ...byUse])
     const pinsFor = (some: readonly Use[]): Pin[] | undefined => {
       const pins = some.map((use) => byUse.get(use))
       return pins.length > 0 && pins.every((pin) => pin !== undefined) ? [...new Set(pins.flat())] : undefined

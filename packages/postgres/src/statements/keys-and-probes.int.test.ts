@@ -30,15 +30,17 @@ const SCHEMA = `
   create unique index on shares (name) where length(name) > 3;
   create table clerks (id varchar(9) primary key, t int);
   create table profiles (t int not null, clerk varchar(9) unique references clerks);
+  create table scopes (org int, cart int);
   create table logs (id int primary key, t int, cart int references carts, clerk varchar(9) references clerks);
   create table addresses (id int, t int, cart int references carts, bill int unique references bills);
-  create table deputies (t int, chief varchar(9) references clerks, deputy varchar(9) references clerks);
+  create table deputies (t int, chief varchar(9) references clerks, deputy varchar(9) references clerks, unique (chief, deputy));
   create table badges (t int, clerk varchar(9) not null references clerks, other varchar(9) references clerks);
   create table alerts (t int, person int, cart int references carts);
   create table overrides (t int, clerk varchar(9) references clerks);
   ${Object.keys(CHILDREN)
     .map((name) => `comment on column ${name}.t is ${quoteText(OUR_COLUMN)}`)
     .join(';')};
+  insert into scopes values (5, 6), (77, 77), (8, 5), (8, 77);
   insert into orgs values (5, true, 'five'), (77, false, 'far');
   insert into carts values (5, 5, true), (6, 5, true), (77, 77, false);
   insert into bills values (5, 5, 5), (6, 5, null), (77, 77, 77);
@@ -63,13 +65,16 @@ const TABLES = {
       via,
     })),
   ],
-  global: [{ schema: 'public', name: 'orgs' }],
+  global: ['orgs', 'scopes'].map((name) => ({ schema: 'public', name })),
   shared: [],
 }
 
 const casesOf = (table: string): string[] => table.trim().split(/\n\s*/)
 
-/** Each statement is followed by its reach, the tenants that it names, and the values of the keys that it names. */
+/**
+ * Each statement is followed by its reach, the tenants that it names, and the values of the keys that it names. A key with `!`
+ * leaves the statement open if its row is global.
+ */
 const PINS = casesOf(`
   select from visits where token = 'a' and kind = 0 => keyed visits(a,0)
   select from visits where (kind, token) in ((0, 'a')) => keyed visits(a,0)
@@ -103,8 +108,20 @@ const PINS = casesOf(`
   select from carts where t = 5 and id in (select a.cart from bills b full join addresses a on a.bill = b.id) => open
   select from clerks c join badges b on b.clerk = c.id where c.id = 'a5' => keyed clerks(a5)
   select from badges where other = 'a5' => open
-  select from overrides where clerk = 'all' => open
-  select from deputies where chief = 'all' => open
+  select from overrides where clerk = 'a5' => keyed clerks(a5)!
+  select from deputies where chief = 'a5' => keyed clerks(a5)!
+  select from deputies d join clerks c on c.id = d.chief where c.t = 5 for update => pinned 5
+  select from deputies d join badges b on b.clerk = d.chief where b.t = 5 => pinned 5
+  select from deputies d join clerks c on c.id = d.deputy where d.chief = 'a5' for update of d => keyed clerks(a5)!
+  select from deputies d join clerks c on c.id = d.deputy join badges b on b.clerk = c.id where d.t = 5 => pinned 5
+  select from deputies d join clerks c on c.id = d.deputy where d.t = 5 for update => open
+  update clerks c set t = t from deputies d where c.id = d.deputy and d.t = 5 => open
+  select c.xmin from deputies d join clerks c on c.id = d.deputy where d.t = 5 => open
+  select from deputies d join clerks c on c.id = d.deputy join overrides o on o.clerk = c.id where d.t = 5 => open
+  select from deputies d join overrides o on o.clerk = d.deputy where d.t = 5 => open
+  insert into deputies (chief, deputy) values ('a5', 'b5') on conflict do nothing => keyed clerks(a5)!
+  insert into deputies (chief, deputy) values (null, 'b5') on conflict do nothing => open
+  insert into deputies (t, chief, deputy) values (5, 'all', 'b5') on conflict do nothing => keyed clerks(all)!
   select from logs where cart = 5 => open
   insert into badges (clerk, other) values ('a5', null) => insert clerks(a5)
   insert into deputies (chief, deputy) values ('a5', 'b5') => insert clerks(a5) clerks(b5)
@@ -146,9 +163,11 @@ const PROBES = casesOf(`
   select id from logs where cart = 5 => far
   select c.id from deputies d join clerks c on c.id = d.deputy where d.chief = 'a5' => local
   select c.id from deputies d join clerks c on c.id = d.deputy where d.chief = 'b5' => local
-  select d.t from deputies d join clerks c on c.id = d.chief where c.t = 5 => local
+  select d.t from deputies d join clerks c on c.id = d.chief join orgs o on o.id = c.t where o.open => local
   select d.t from deputies d join clerks c on c.id = d.chief where c.id = 'all' => far
   select t from deputies where chief = 'all' => far
+  select id from carts where t in (select id from orgs where open) or id in (select cart from scopes where org = 5) => local
+  select id from carts where t in (select id from orgs where open) or id in (select cart from scopes where org = 8) => far
   select t from overrides where clerk = 'all' => far
   select t from overrides where clerk = 'a5' => local
   select t from profiles where clerk = 'a5' => local
@@ -199,11 +218,11 @@ describe('keys and probes', () => {
 
   function pinsIn(sql: string, parameters: Bound[] = []): string {
     const analyzed = analyzer.analyze(sql)
-    const { tenants, lookUps } = namedBy(analyzed, parameters) ?? {}
+    const { tenants, lookUps, openIf } = namedBy(analyzed, parameters) ?? {}
     if (tenants === undefined) return 'open'
     const keys = lookUps?.map((each) => {
       const [, table, condition = ''] = /"(\w+)" where (.*)/.exec(each) ?? []
-      return `${table}(${[...condition.matchAll(/'(.*?)'/g)].map(([, key]) => key).join()})`
+      return `${table}(${[...condition.matchAll(/'(.*?)'/g)].map(([, key]) => key).join()})${openIf?.get(each) === '0' ? '!' : ''}`
     })
     return [analyzed.analysis.reach, ...tenants, ...(keys ?? [])].join(' ')
   }
@@ -285,6 +304,11 @@ describe('keys and probes', () => {
     const tenants = await probingOf(sql).findTenants()
     await here.query('rollback to before')
     expect(tenants).toEqual(expected)
+  })
+
+  it('does not take the tenant of a new row for that of its conflicts, if their parent may be global', async () => {
+    const rowsOfOpen = `select c.t, 'all', c.id from clerks c join orgs o on o.id = c.t where o.open`
+    expect(await probed(`insert into deputies (t, chief, deputy) ${rowsOfOpen} on conflict do nothing`)).toBe('far')
   })
 
   it("sends no text of a tenant's rows to another owner", async () => {

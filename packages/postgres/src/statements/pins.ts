@@ -1,4 +1,4 @@
-import { tenantSql } from '../db/keys.ts'
+import { homeTenant, tenantSql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
@@ -46,6 +46,8 @@ export interface Pin {
   readonly isInserted: boolean
   /** An inserted NULL adds no tenant: the row gets one from another pin, or is global. */
   readonly isOptional?: boolean
+  /** The use may also reach global rows, which every owner can read. */
+  readonly orGlobal?: boolean
   /**
    * Set if the values are unique keys of this table instead of tenants. `sql` with a value appended selects the tenant.
    * `isReusable`: unlike a UUID or a generated id, the value can pass to another tenant's row, as a slug can.
@@ -58,6 +60,10 @@ export interface Pin {
     readonly ofValue?: CaseFunction | undefined
     /** The further columns of a composite key. The look-up goes on with each `sql`, followed by one of its values. */
     readonly rest?: readonly { readonly sql: string; readonly slots: readonly Slot[]; readonly type: KeyType }[]
+    /** What `sql` returns for a global row, if such a row leaves the statement open. */
+    readonly openIf?: string
+    /** The type of the tenant that `sql` returns. */
+    readonly tenantType: KeyType
     readonly isReusable: boolean
     /** A query that fails if the session may not run `sql`, and otherwise returns whether a policy may hide rows from it. */
     readonly mayHideSql: string
@@ -70,7 +76,7 @@ export interface Pin {
 const NO_TENANTS: Pin = { slots: [], type: 'text', isInserted: false }
 
 /** The cost of a pin. A tenant needs no look-up, and the look-up of a key can be cached unless the key is reusable. */
-const COST = { tenant: 0, key: 1, reusableKey: 2, compositeKey: 3 }
+const COST = { tenant: 0, key: 1, reusableKey: 2, optionalParent: 3, compositeKey: 4, orGlobal: 5 }
 
 function isReusable({ columns }: Table, column: string): boolean {
   const { type, hasGeneratedId } = columns.get(column) ?? {}
@@ -80,9 +86,12 @@ function isReusable({ columns }: Table, column: string): boolean {
 const mayHideSqlOf = ({ stored }: Table, lookUp: string): string =>
   `select (pg_catalog.row_security_active(${quoteText(quoteTable(stored))}) or exists (${lookUp}))::text`
 
+const tenantTypeOf = ({ tenant = '', columns }: Table): KeyType => columns.get(tenant)?.type ?? 'text'
+
 /** Returns a look-up up to its WHERE. For a global row, that selects the lowest tenant, or NULL if it `needsTenant`. */
-function selectTenantSql({ stored, tenant = '', columns }: Table, needsTenant = false): string {
-  const wanted = needsTenant ? quoteName(tenant) : `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})`
+function selectTenantSql(table: Table, needsTenant = false): string {
+  const { stored, tenant = '' } = table
+  const wanted = needsTenant ? quoteName(tenant) : `(${tenantSql(tenantTypeOf(table), tenant)})`
   return `select ${wanted}::text from ${quoteTable(stored)}`
 }
 
@@ -90,12 +99,21 @@ function keyOf(table: Table, column: string, ofColumn?: CaseFunction, needsTenan
   const key = ofColumn ? `pg_catalog.${ofColumn}(${quoteName(column)})` : quoteName(column)
   const sql = `${selectTenantSql(table, needsTenant)} where ${key} operator(pg_catalog.=) `
   const mayHideSql = mayHideSqlOf(table, `${sql}null`)
-  return { table: table.label, column, sql, isReusable: isReusable(table, column), mayHideSql }
+  return {
+    table: table.label,
+    column,
+    sql,
+    tenantType: tenantTypeOf(table),
+    isReusable: isReusable(table, column),
+    mayHideSql,
+  }
 }
 
-/** Returns the parent column that a column refers to. For a new row any parent will do, because the fence checks the write. */
-const parentOf = ({ use: { table, tenantSources }, name }: Column): ReturnType<Table['parents']['get']> =>
-  table.parents.get(name) ?? (tenantSources?.includes(name) === true ? table.optionalParents.get(name) : undefined)
+/** Returns the parent column that a column refers to. For a plain INSERT any parent will do, because the fence checks the write. */
+function parentOf({ use: { table, insert, tenantSources }, name }: Column): ReturnType<Table['parents']['get']> {
+  const mayBeOptional = insert === 'plain' && tenantSources?.includes(name) === true
+  return table.parents.get(name) ?? (mayBeOptional ? table.optionalParents.get(name) : undefined)
+}
 
 /** Returns the parent column that this column refers to, if any, and the column itself. */
 const originsOf = (column: Column): { table: Table; column: string }[] => {
@@ -120,10 +138,33 @@ export function sharesTenant(a: Column, b: Column): boolean {
   return ofA.some((x) => ofB.some((y) => x.table === y.table && x.column === y.column))
 }
 
+/** Returns the parent of a `via` column, if the children of its global rows may belong to any tenant. */
+const optionalViaOf = ({ use: { table }, name }: Column): ReturnType<Table['parents']['get']> =>
+  table.via.includes(name) ? table.optionalParents.get(name) : undefined
+
+/** Whether a child refers to the other column's row, or to one of the same tenant, by such a `via` column. */
+export function isOptionalChild(child: Column, other: Column): boolean {
+  const parent = optionalViaOf(child)
+  return originsOf(other).some(({ table, column }) => table === parent?.table && column === parent.column)
+}
+
+/** Returns pins that hold only for rows that have a tenant, or undefined if those cannot be told from global rows. */
+function withoutGlobalRows(pins: readonly Pin[] | undefined): Pin[] | undefined {
+  // A pin without values stands for a row that is known in another way, such as NEW in a trigger.
+  const isKnown = (pin: Pin): boolean => pin.slots.length > 0 || pin.setting !== undefined || pin === NO_TENANTS
+  if (pins?.every((pin) => isKnown(pin) && pin.orGlobal !== true) !== true) return undefined
+  return pins.map((pin) => (pin.key ? { ...pin, key: { ...pin.key, openIf: homeTenant(pin.key.tenantType) } } : pin))
+}
+
 /** Returns the pin that known values give to a column, unless it costs more than `costMax`. */
 function pinBy({ target, type }: Equality, slots: readonly Slot[], costMax: number): Pin | undefined {
   const { insert, tenantSources } = target.use
-  const pin = { slots, type, isInserted: insert !== undefined, ...(tenantSources && { isOptional: true }) }
+  const pin = {
+    slots,
+    type,
+    isInserted: insert !== undefined,
+    ...(tenantSources && insert === 'plain' && { isOptional: true }),
+  }
   for (const { table, column } of originsOf(target)) {
     if (column === table.tenant) {
       // No tenant is negative, so another condition may tell more.
@@ -154,7 +195,15 @@ function pinByColumns(table: Table, names: readonly string[], values: ColumnValu
   if (first === undefined || !names.every((name) => values.has(name))) return undefined
   const sql = `${selectTenantSql(table)} where true${condition}${first.sql}`
   const mayHideSql = mayHideSqlOf(table, [{ sql }, ...rest].map((column) => `${column.sql}null`).join(''))
-  const key = { table: table.label, column: names.join(', '), sql, rest, isReusable: true, mayHideSql }
+  const key = {
+    table: table.label,
+    column: names.join(', '),
+    sql,
+    rest,
+    tenantType: tenantTypeOf(table),
+    isReusable: true,
+    mayHideSql,
+  }
   return { slots: first.slots, type: first.type, isInserted: false, key }
 }
 
@@ -193,8 +242,14 @@ function pinByCase({ use: { table }, predicate }: Restriction): Pin[] | undefine
 /**
  * Returns the pins of each use that is confined. It reaches the tenants of all its pins. Each step takes rows away from
  * one use without changing the answer, so later steps may rely on it.
+ *
+ * @param mayReadGlobal allows pins with `orGlobal`
  */
-export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use, Pin>): Map<Use, readonly Pin[]> {
+export function pinsOf(
+  conditions: readonly Condition[],
+  given: ReadonlyMap<Use, Pin>,
+  mayReadGlobal = false,
+): Map<Use, readonly Pin[]> {
   const pins = new Map<Use, readonly Pin[]>(given.entries().map(([use, pin]) => [use, [pin]]))
   const equalities = conditions.filter((each) => 'target' in each)
   const known = new Map<Use, Map<string, readonly Slot[]>>()
@@ -206,9 +261,21 @@ export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use,
     const inherited =
       'use' in source && !isNewKey(target) && sharesTenant(target, source) ? pins.get(source.use) : undefined
     if (inherited !== undefined) return inherited
+    const ofParent =
+      'use' in source && isOptionalChild(target, source) ? withoutGlobalRows(pins.get(source.use)) : undefined
+    if (ofParent !== undefined) return ofParent
     const slots = slotsOf(equality)
     const pin = slots && pinBy(equality, slots, costMax)
-    return pin && [pin]
+    if (pin !== undefined) return [pin]
+    const { table, column = '' } = (costMax >= COST.optionalParent && optionalViaOf(target)) || {}
+    if (slots !== undefined && table?.keys.has(column) === true)
+      return withoutGlobalRows([
+        { slots, type: equality.type, isInserted: target.use.insert !== undefined, key: keyOf(table, column) },
+      ])
+    // The parent of a tenant's row belongs to that tenant, or is global.
+    const isParent =
+      costMax === COST.orGlobal && 'use' in source && !target.use.insert && isOptionalChild(source, target)
+    return isParent ? pins.get(source.use)?.map((each) => ({ ...each, orGlobal: true })) : undefined
   }
   /** @param branch conditions that hold beside those that are known for the whole statement */
   const byCompositeKey = (use: Use, branch: readonly Condition[] = []): readonly Pin[] | undefined => {
@@ -238,7 +305,7 @@ export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use,
     for (const branch of condition.branches) {
       let some: readonly Pin[] | undefined
       for (const each of branch) some ??= byCondition(each, costMax)
-      if (costMax === COST.compositeKey) some ??= byCompositeKey(condition.use, branch)
+      if (costMax >= COST.compositeKey) some ??= byCompositeKey(condition.use, branch)
       spend((branch.length + (some?.length ?? 0)) * SMALL_STEP)
       if (some === undefined) return undefined
       for (const pin of some) all.add(pin)
@@ -269,6 +336,10 @@ export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use,
       while (some.filter((each) => propagate(each, costMax)).length > 0);
   }
   for (const costMax of [COST.tenant, COST.key, COST.reusableKey]) settle(costMax)
+  const hasOptionalVia = equalities.some(
+    ({ target, source }) => optionalViaOf(target) ?? ('use' in source && optionalViaOf(source)),
+  )
+  if (hasOptionalVia) settle(COST.optionalParent)
   // An OR goes before a composite key, because `(a, b) IN ((1, 2), (3, 4))` names two rows, and its columns alone name four.
   const loose = [...new Set(conditions.map(useOf))].filter(
     (use) => use.table.kind === 'tenant' && use.table.compositeKeys.length > 0 && !pins.has(use),
@@ -280,5 +351,6 @@ export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use,
     pins.set(use, found)
     settle(COST.compositeKey)
   }
+  if (hasOptionalVia && mayReadGlobal) settle(COST.orGlobal)
   return pins
 }

@@ -5,10 +5,11 @@ import type { KeyType } from '../db/keys.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
 import type { Findings } from './findings.ts'
-import { isNewKey, pinsOf, sharesTenant, tentativePins, useOf } from './pins.ts'
+import { isNewKey, isOptionalChild, pinsOf, sharesTenant, tentativePins, useOf } from './pins.ts'
 import type { Condition, Pin } from './pins.ts'
 import type { Predicate } from './predicates.ts'
-import type { Column, Use } from './scope.ts'
+import { mayConflictElsewhere } from './scope.ts'
+import type { Use } from './scope.ts'
 
 /** A statement with more uses, or with more conditions and values, is not probed. */
 const [USES_MAX, SIZE_MAX] = [64, 2_000]
@@ -81,17 +82,11 @@ export function probePlanOf(found: Findings, onlyReads: boolean): ProbePlan | un
   return plan && { ...plan, readsGlobalRows: onlyReads && hasGlobalRows }
 }
 
-/** Whether a child's column is one of its `via` keys, and the other column is the one that it refers to. */
-function isViaTo({ use: { table }, name }: Column, parent: Column): boolean {
-  const referred = table.via.includes(name) ? table.optionalParents.get(name) : undefined
-  return referred?.table === parent.use.table && referred.column === parent.name
-}
-
 function planOf(found: Findings, all: Condition[]): Omit<ProbePlan, 'readsGlobalRows'> | undefined {
   const uses: Use[] = []
   for (const use of found.uses.keys()) {
     if (found.usesInRoutines.has(use) || use.table.columns.get(use.table.tenant ?? '')?.type === null) return undefined
-    const parts = use.insert === 'blind' ? partsOfUpsert(use, found.conditions) : { uses: [use], conditions: [] }
+    const parts = mayConflictElsewhere(use) ? partsOfUpsert(use, found.conditions) : { uses: [use], conditions: [] }
     uses.push(...parts.uses)
     all.push(...parts.conditions)
   }
@@ -130,7 +125,7 @@ function planOf(found: Findings, all: Condition[]): Omit<ProbePlan, 'readsGlobal
       isKey: table.keys.has(target.name),
       isContent,
     }
-    if (!own || !other || !isViaTo(target, source)) return byValue
+    if (!own || !other || !isOptionalChild(target, source)) return byValue
     const byTenant = { ...join(own.column, own.type, source.use, other.column), needsTenants: true }
     return { kind: 'and', parts: [byTenant, byValue] }
   }

@@ -54,17 +54,14 @@ interface Query {
   readonly condition: string
   /** Only this database need be asked, because every database has the whole table, or this one owns all the use's tenants. */
   readonly isLocal: boolean
-  /** The condition only names `count` values of the unique column `column`. The result counts if all these rows are owned here. */
-  readonly keys?: { readonly column: string; readonly count: number }
+  /** The condition is one join to a unique column, with `count` values. The result counts if all these rows are owned here. */
+  readonly keys?: { readonly join: Join; readonly count: number }
 }
 
 const idOf = ({ use, column }: PlannedColumn): string => `${use} ${column}`
 
 const sqlOf = ({ use, target, condition, keys }: Query): string =>
-  keys ? tenantsOfKeysSql(use, keys.column, condition, keys.count) : valuesSql(use, target.column, condition)
-
-/** Returns the conditions of a filter that every row must meet. */
-const conjunctsOf = (filter: Filter): Filter[] => (filter.kind === 'and' ? filter.parts.flatMap(conjunctsOf) : [filter])
+  keys ? tenantsOfKeysSql(use, keys.join.column, condition, keys.count) : valuesSql(use, target.column, condition)
 
 /** Returns the single conditions of a filter, without the ANDs and ORs that combine them. */
 const leavesOf = (filter: Filter): Filter[] => ('parts' in filter ? filter.parts.flatMap(leavesOf) : [filter])
@@ -91,6 +88,8 @@ export class Probing implements Known {
   readonly #reached: readonly PlannedColumn[]
   /** All values that a column can have in the rows that affect the statement. */
   readonly #values = new Map<string, Values>()
+  /** For a join to a unique column: the tenants of all rows that it can find, if this database owns them. */
+  readonly #tenantsOfKeys = new Map<Filter, Values>()
   /** The probes that have run, by their column and SQL. */
   readonly #asked = new Set<string>()
   /** The values that each probe has found, by its SQL for this database. `isUnchanged` runs these queries again. */
@@ -247,6 +246,7 @@ export class Probing implements Known {
     for (const column of this.#tenantColumns)
       for (const own of named[column.use] ?? []) {
         const ofKeys = own.lookUps.map((sql) => found.get(sql))
+        if (own.openIf?.entries().some(([sql, global]) => found.get(sql) === global)) continue
         // A copy may be stale, so only a row that this database owns proves its tenant.
         if (ofKeys.every((tenant) => tenant !== undefined) && this.#databases.areHere(ofKeys))
           this.#values.set(idOf(column), this.#better(this.#valuesOf(column), unionOf([own.tenants, ofKeys])))
@@ -294,7 +294,7 @@ export class Probing implements Known {
     // `ofColumn` and `ofValue` are calls of `upper` or `lower` on either side, with which the value is not the tenant itself.
     const isEquality = filter.kind === 'join' || (filter.operator === '=' && !filter.ofColumn && !filter.ofValue)
     // A condition on any column that has no possible value matches no row, and so no tenant.
-    return values?.length === 0 || (tenant && isEquality) ? values : undefined
+    return values?.length === 0 || (tenant && isEquality) ? values : this.#tenantsOfKeys.get(filter)
   }
 
   /** Returns the probes that may narrow a use whose tenants are not known to be here, and that have not run yet. */
@@ -331,11 +331,11 @@ export class Probing implements Known {
 
   /** Returns the local probes for the tenants of the rows that a use joins by a unique key. */
   #keyQueries(target: PlannedColumn, use: PlannedUse): Query[] {
-    return conjunctsOf(use.filter).flatMap((each) => {
+    return leavesOf(use.filter).flatMap((each) => {
       const count = each.kind === 'join' && each.isKey === true ? this.#valuesOf(each.source)?.length : undefined
       const condition = count === undefined ? true : conditionOf(each, use, this)
       if (each.kind !== 'join' || count === undefined || typeof condition !== 'string') return []
-      return { target, use, condition, isLocal: true, keys: { column: each.column, count } }
+      return { target, use, condition, isLocal: true, keys: { join: each, count } }
     })
   }
 
@@ -371,7 +371,8 @@ export class Probing implements Known {
       const values = valuesIn([local, ...(remote ?? [])].map((results) => results[at]))
       // A copy may be stale, so only rows that this database owns prove where the keys are.
       if (values === undefined || (keys !== undefined && !this.#databases.areHere(values))) continue
-      this.#values.set(idOf(target), values)
+      if (keys === undefined) this.#values.set(idOf(target), values)
+      else this.#tenantsOfKeys.set(keys.join, values)
       this.#localResults.set(sqlOf(query), values)
       this.hasFollowedJoins ||= this.#leadsFurther(target)
     }

@@ -18,7 +18,10 @@ export interface Use {
   readonly arbiters?: readonly (readonly string[])[] | undefined
   /** The inserted rows are of new tenants, or of none. */
   readonly isSignUp?: boolean
-  /** For a plain INSERT into a child table: the parents that may give a row its tenant. A row with NULL in all is global. */
+  /**
+   * The parents that must each confine an INSERT into a child table. For a plain one, these may give a row its tenant, and a row
+   * with NULL in all is global. For an upsert, they keep its conflicts within the tenant.
+   */
   readonly tenantSources?: readonly string[] | undefined
   /** The INSERT is in the client's own text, and its VALUES has one row. */
   readonly isOneRow?: boolean
@@ -27,6 +30,10 @@ export interface Use {
   /** The use stands for those rows of another use that matter under one branch of an OR (`branches.ts`). */
   readonly isBranch?: boolean
 }
+
+/** Whether an INSERT may conflict with a row of another tenant than that of its own rows. */
+export const mayConflictElsewhere = ({ insert, tenantSources }: Use): boolean =>
+  insert === 'blind' || (insert === 'upsert' && tenantSources !== undefined)
 
 export interface Column {
   readonly use: Use

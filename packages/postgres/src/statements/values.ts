@@ -256,6 +256,7 @@ export function namedBy(
 ): Named | undefined {
   if (analysis.reach === 'open') return undefined
   const [tenants, lookUps] = [new Set<string>(), new Set<string>()]
+  let openIf: Map<string, string> | undefined
   let bytes = 0
   for (const pin of analysis.pins) {
     const { slots, type, key, isInserted, isOptional } = pin
@@ -284,11 +285,17 @@ export function namedBy(
         // `key` is set if the value is a unique key. `key.sql` is its look-up up to the value, and `ofValue` is `upper` or
         // `lower` if the statement applies that to the value.
         if (key === undefined) tenants.add(value)
-        else if (key.ofValue) lookUps.add(`${key.sql}pg_catalog.${key.ofValue}(${quoteText(value)}::${type})`)
-        else for (const end of ends ?? ['']) lookUps.add(`${key.sql}${quoteText(value)}::${type}${end}`)
+        else {
+          const typed = `${quoteText(value)}::${type}`
+          for (const end of ends ?? ['']) {
+            const sql = `${key.sql}${key.ofValue ? `pg_catalog.${key.ofValue}(${typed})` : typed}${end}`
+            lookUps.add(sql)
+            if (key.openIf !== undefined) (openIf ??= new Map()).set(sql, key.openIf)
+          }
+        }
         if (tenants.size + lookUps.size > LIMITS.values) return undefined
       }
     }
   }
-  return { tenants: [...tenants], lookUps: [...lookUps] }
+  return { tenants: [...tenants], lookUps: [...lookUps], ...(openIf && { openIf }) }
 }

@@ -30,6 +30,7 @@ import {
   columnOf,
   derivedItem,
   joinItem,
+  mayConflictElsewhere,
   namesOf,
   NO_OUTPUTS,
   renamed,
@@ -444,7 +445,7 @@ export class Walk {
       rows.map((row) => (isAligned ? row[names.indexOf(name)] : undefined))
     const isLeftOut = (name: string): boolean =>
       select === undefined || !names.includes(name) || valuesOf(name).every((each) => each && 'SetToDefault' in each)
-    const { insert, arbiters } = conflictsOf(statement, table, isLeftOut)
+    const { insert, arbiters, tenantSources: ofConflicts } = conflictsOf(statement, table, isLeftOut)
     const tenant =
       table.stored.followsParent || table.via.length > 0 ? undefined : table.columns.get(table.tenant ?? '')
     // A sign-up leaves the tenant column to its default, which is a new id or NULL. A row with NULL is a global row.
@@ -452,7 +453,7 @@ export class Walk {
     const isEmpty = (value: Node | undefined): boolean =>
       isNull(withoutCasts(value)) || (value !== undefined && 'SetToDefault' in value)
     const isGiven = (name: string): boolean => !isLeftOut(name) && !valuesOf(name).every(isEmpty)
-    const tenantSources = insert === 'plain' ? givenParents(table, isGiven) : undefined
+    const tenantSources = insert === 'plain' ? givenParents(table, isGiven) : ofConflicts
     const isSignUp =
       isDefault || (tenant?.notNull === false && valuesOf(tenant.name).every(isNull)) || tenantSources?.length === 0
     const isOneRow = select?.valuesLists?.length === 1 && this.#source.query === undefined
@@ -468,7 +469,9 @@ export class Walk {
       isAligned || rest.override === 'OVERRIDING_USER_VALUE' ? NO_OUTPUTS : this.#conditions.outputsOf(selectStmt)
     for (const name of notNullFirst(table)) {
       spend(rows.length * SMALL_STEP)
-      const items = valuesOf(name).filter((each) => !(tenantSources?.includes(name) === true && isEmpty(each)))
+      const items = valuesOf(name).filter(
+        (each) => !(insert === 'plain' && tenantSources?.includes(name) === true && isEmpty(each)),
+      )
       if (items.every((each) => each !== undefined))
         this.#conditions.equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, scope)
       else if (names.includes(name))
@@ -505,7 +508,8 @@ export class Walk {
     if (use?.table.kind === 'tenant') {
       found.uses.set(use, this.#source.cause)
       if (this.#source.isInRoutine === true) found.usesInRoutines.add(use)
-      const pin = this.#source.hasPolicies && use.insert !== 'blind' ? policyPin(use.table, this.#catalog) : undefined
+      const pin =
+        this.#source.hasPolicies && !mayConflictElsewhere(use) ? policyPin(use.table, this.#catalog) : undefined
       if (pin !== undefined) found.settingPins.set(use, pin)
       if (how !== 'read' && this.#effects.origin !== 'fenced') found.targets.add(use)
       else if (how !== 'read') (how === 'locked' ? found.lockedByTriggers : found.writtenByTriggers).push(use)
@@ -617,7 +621,7 @@ function conflictsOf(
   { onConflictClause }: InsertStmt,
   table: Table,
   isLeftOut: (column: string) => boolean,
-): Pick<Use, 'arbiters'> & { insert: NonNullable<Use['insert']> } {
+): Pick<Use, 'arbiters' | 'tenantSources'> & { insert: NonNullable<Use['insert']> } {
   if (onConflictClause === undefined) return { insert: 'plain' }
   const { conname, indexElems } = onConflictClause.infer ?? {}
   const inferred = indexElems?.map((node) => ('IndexElem' in node ? (node.IndexElem.name ?? '') : ''))
@@ -628,5 +632,9 @@ function conflictsOf(
     table.parents.has(name) ||
     (table.columns.get(name)?.hasGeneratedId === true && isLeftOut(name))
   if (conname !== undefined && named.length === 0) return { insert: 'blind' }
-  return { insert: arbiters.every((columns) => columns.some(separates)) ? 'upsert' : 'blind', arbiters }
+  // A parent that may be global separates the tenants only if the statement turns out to name one that is not.
+  const isOptionalVia = (name: string): boolean => table.via.includes(name) && table.optionalParents.has(name)
+  const parents = arbiters.filter((columns) => !columns.some(separates)).map((columns) => columns.find(isOptionalVia))
+  if (!parents.every((name) => name !== undefined)) return { insert: 'blind', arbiters }
+  return { insert: 'upsert', arbiters, tenantSources: parents.length > 0 ? [...new Set(parents)] : undefined }
 }
