@@ -53,6 +53,8 @@ const ROWS = `
   insert into secrets values (1, 'near'), (57, 'far')`
 /** Keeps the ids that `eu` generates apart from those of `us`, as interleaved sequences would. */
 const SEPARATE_IDS = `select setval(name, 1000000) from unnest('{audit_id_seq, addresses_id_seq, teams_tenant_seq, events_id_seq}'::regclass[]) name`
+/** Matches what the proxy adds to a statement with SKIP LOCKED. */
+const OWNED_ROWS = /, lateral .*? "meridian owned"/
 /** How long a statement may wait during an outage. Otherwise it may wait for a minute, so that a busy machine fails none. */
 const OUTAGE_HOLD_MS = 3_000
 
@@ -175,7 +177,8 @@ export class CaseCluster {
     const tap = this.#stack.use(await startTcpCutter(address))
     tap.onBytes('upstream', (_, bytes) => {
       if (region === 'eu' && this.#outage === 'region') return 'cut'
-      if (this.#current !== undefined && bytes.includes(this.#current.sql)) this.#current.region = region
+      const text = bytes.toString().replace(OWNED_ROWS, '')
+      if (this.#current !== undefined && text.includes(this.#current.sql)) this.#current.region = region
       return 'pass'
     })
     this.#taps.set(address, tap)
