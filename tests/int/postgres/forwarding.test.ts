@@ -1,10 +1,21 @@
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { answers, isReady, query, rawSession } from '../../../packages/postgres-proxy/src/testing/raw-client.ts'
+import { createHash } from 'node:crypto'
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { parseStatement, SYNC } from '../../../packages/postgres-proxy/src/server-connection.ts'
+import {
+  answers,
+  bind,
+  execute,
+  isReady,
+  query,
+  rawSession,
+} from '../../../packages/postgres-proxy/src/testing/raw-client.ts'
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { CLIENT, message } from '../../../packages/postgres-proxy/src/wire/messages.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { CODE, proxyOf, SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
+import { WireCounter } from '../../support/wire-counter.ts'
 
 // Tenant 57 is restricted to `eu`, which keeps a copy of all others. The proxy and tenant 1 are in `us`.
 
@@ -41,11 +52,12 @@ beforeAll(async () => {
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create table labels (tenant bigint, mail int references mails, primary key (tenant, mail));
     create table cards (tenant bigint, code uuid references accounts (code), primary key (tenant, code));
+    create table tasks (id bigint primary key, tenant bigint not null, queue int, due boolean not null default true);
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
   ;({ regions, connect } = await startReading(stack, servers, {
     database: 'forwarding',
     schema,
-    tables: ['accounts', 'members', 'mails', 'labels', 'cards'],
+    tables: ['accounts', 'members', 'mails', 'labels', 'cards', 'tasks'],
   }))
   ;[us, eu] = servers.map(({ port }) => port)
   await regions.us.sql(`update accounts set note = 'of ' || tenant`)
@@ -219,6 +231,126 @@ it('copies rows of a local tenant, and stores no row of the restricted one', asy
   expect(await one(app, `select string_agg(note, ' ' order by note) from accounts where note !~ '^of'`)).toBe(
     'other public secret',
   )
+})
+
+/** Starts the proxy of a region, and counts the round trips of one application's connections to the other region. */
+async function countingProxy(site: 'us' | 'eu', application: string) {
+  const [counter, port] = [stack.use(new WireCounter()), site === 'us' ? eu : us]
+  const via = await counter.listen(port, application)
+  const wayTo = async (address: string) => (address.endsWith(`:${port}`) ? { via } : {})
+  const proxy = await proxyOf(stack, regions, site, 'forwarding', undefined, wayTo)
+  const app = new pg.Client({ ...proxy.login, database: 'shop', application_name: 'counted' })
+  await app.on('error', () => {}).connect()
+  onTestFinished(() => app.end())
+  return { app, counter }
+}
+
+describe.each(['simple', 'extended', 'prepared'])('in the %s protocol', (protocol) => {
+  const send = async (app: pg.Client, text: string) => {
+    const name = protocol === 'prepared' ? createHash('md5').update(text).digest('hex') : undefined
+    return (await app.query({ text, queryMode: protocol, name, rowMode: 'array' })).rows.flat()
+  }
+  const LOCAL = 'select balance from accounts where tenant = 1'
+
+  // Each forwarded read takes one more round trip, in which the owners are probed and the complete copy is polled.
+  it.each([
+    ['a read that the probes settle', ['select from members where person = 1'], 0],
+    ['a forwarded read', [TOTAL], 1],
+    // The return costs the rollback, in place of the commit. A Parse is sent before its Bind shows the tenant.
+    ['a transaction that returns', ['begin', TOTAL, LOCAL, LOCAL, LOCAL, 'commit'], protocol === 'extended' ? 3 : 2],
+  ])('%s keeps to its round trips in the distant session', async (_, texts, roundTrips) => {
+    const { app, counter } = await countingProxy('us', 'counted')
+    const measure = async () => {
+      counter.reset()
+      for (const text of [...texts, ...texts]) await send(app, text)
+      return counter.roundTrips / 2
+    }
+    await expect.poll(measure, { interval: 1 }).toBe(roundTrips)
+  })
+
+  it.each(['us', 'eu'] as const)('a worker in %s gets the jobs of both owners, each at its owner', async (site) => {
+    const [{ app }, ownerOf] = [await countingProxy(site, ''), { 1: us, 57: eu }]
+    for (const tenant of [1, 57])
+      await app.query(`insert into tasks values (${tenant}, ${tenant}) on conflict do nothing`)
+    const next = 'select id from tasks t where due or queue = 9 order by id limit 1 for update skip locked'
+    const row = 'tenant::int, inet_server_port()'
+    for (const sql of [next.replace('id', row), `update tasks set due = true where id = (${next}) returning ${row}`]) {
+      // No job is ever finished, so the first in the queue would starve the other.
+      const served = new Set<number>()
+      while (served.size < 2) {
+        await send(app, 'begin')
+        const [tenant, port] = await send(app, sql)
+        expect(port).toBe(ownerOf[tenant])
+        await send(app, 'commit')
+        served.add(tenant)
+      }
+    }
+  })
+})
+
+it('prepares the statements that a client has named since its last visit without a round trip of their own', async () => {
+  const { app, counter } = await countingProxy('us', 'counted')
+  let count = 0
+  const measure = async () => {
+    await app.query({ text: 'select 7', name: `local${++count}` })
+    counter.reset()
+    await app.query(TOTAL)
+    return counter.roundTrips
+  }
+  await expect.poll(measure, { interval: 1 }).toBe(1)
+  await app.query(`begin; update accounts set balance = balance where tenant = 57`)
+  expect((await app.query({ text: 'select 7', name: 'local1', rowMode: 'array' })).rows).toEqual([[7]])
+  await app.query('rollback')
+  await app.query(`set meridian.key = 57`)
+  expect(await one(app, `execute local${count}`)).toBe(7)
+})
+
+it("keeps the client's unnamed statement when it has limited a worker to owned rows", async () => {
+  const peer = await rawSession((await connect()).port, 'shop')
+  onTestFinished(() => peer.end())
+  const poll = parseStatement('poll', 'select from tasks where queue = 9 for update skip locked')
+  const run = (name: string) => [bind(name), execute(), SYNC]
+  peer.socket.write(Buffer.concat([poll, parseStatement('', 'select 1'), ...run('poll')]))
+  expect(await answers(peer, isReady)).toEqual(['1', '1', '2', 'C', 'Z I'])
+  peer.socket.write(Buffer.concat(run('')))
+  expect(await answers(peer, isReady)).toEqual(['2', 'D 1', 'C', 'Z I'])
+})
+
+it("gives no result if a lock has reached the copy of another owner's row since the probes", async () => {
+  const [{ app }, admin] = [await countingProxy('eu', ''), await regions.eu.database.session('postgres')]
+  await app.query('begin')
+  // The statement waits for this lock before it takes its snapshot. The probes do not read that table.
+  await admin.query('begin; lock public.people')
+  const late = failure(app, 'select id from tasks where queue = 5 and (select count(*) from people) > 0 for update')
+  const waits = `select true from pg_locks where relation = 'public.people'::regclass and not granted`
+  await regions.until('it waits', () => one(admin, waits))
+  await regions.us.sql('insert into tasks values (5, 1, 5, false)')
+  await regions.until('the row has arrived', () => one(admin, 'select true from public.tasks where id = 5'))
+  await admin.query('commit')
+  expect(await late).toMatch(/^40001 .* may have changed while it ran/)
+})
+
+it('asks for a receipt, and not only for heartbeats, before each delete that names no tenant', async () => {
+  const { app, counter } = await countingProxy('eu', 'meridian receipts')
+  const measure = async () => {
+    counter.reset()
+    for (let run = 0; run < 5; run++) await app.query('delete from tasks where queue = 6')
+    return counter.statements
+  }
+  await expect.poll(measure).toBeGreaterThanOrEqual(5)
+  await app.query('begin')
+  for (const id of [61, 62]) {
+    await regions.us.sql(`insert into tasks values (${id}, 1, 6, false)`)
+    expect((await app.query('delete from tasks where queue = 6')).rowCount).toBe(1)
+  }
+  await app.query('commit')
+})
+
+it('forwards a read whose probes are slow, and keeps its session', async () => {
+  const [app, admin] = [await connect(), await regions.us.database.session('postgres')]
+  await admin.query('begin; lock public.cards')
+  onTestFinished(async () => void (await admin.query('rollback')))
+  expect(await one(app, 'select inet_server_port(), count(*) from cards where tenant > 0')).toBe(eu)
 })
 
 it('serves a local tenant while the complete copy is cut off, and holds a read of all until that is current', async () => {

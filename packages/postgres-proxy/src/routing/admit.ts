@@ -8,18 +8,21 @@
 // state is what databases do not share, such as advisory locks, notifications and local (unreplicated) tables. The home is the
 // database that owns the global tables. `tenancy.current` is the tenant that the session or its transaction has named, if any.
 
+import { isAscii } from 'node:buffer'
 import { systemClock } from '@meridian/loop'
 import { areChecksOn, refusal, route } from '@meridian/postgres/routing'
 import type { Facts, Route } from '@meridian/postgres/routing'
+import { withOwnedRows } from '@meridian/postgres/statements'
 import type { AnalyzedText } from '@meridian/postgres/statements'
 import { shapeOf } from '../sql/shape.ts'
+import { STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
 import { UNKNOWN } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
 import { CLIENT } from '../wire/messages.ts'
 import { refusalError } from '../wire/sql-error.ts'
 import { AGAIN, INCOMPLETE, RUN } from './admission.ts'
 import type { Admission } from './admission.ts'
-import { isCatalogFresh } from './facts/catalog.ts'
+import { isCatalogFresh, isUtf8 } from './facts/catalog.ts'
 import { COPY_EVERY_MS } from './facts/copy-watch.ts'
 import { describe, isRejected } from './facts/describe.ts'
 import { hasBindArrived } from './facts/owners.ts'
@@ -47,6 +50,8 @@ export interface Admitted {
    * The Query to send in place of the client's COPY FROM. It fails before it stores a row of a tenant that is owned elsewhere.
    */
   readonly guardedQuery?: Buffer | undefined
+  /** The text to run in place of the client's, so that SKIP LOCKED also skips the rows of other owners. */
+  readonly ownedSql?: string | undefined
 }
 
 /** The result for a statement that runs without an analysis. */
@@ -83,7 +88,13 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   if (checksRows && !hasBindArrived(client.reader, analyzed.analysis)) return { admission: INCOMPLETE }
 
   const { view } = known ?? destinations.watch(server.address, upstream.options.login).copy
-  const subject = { statement, analyzed, view, checksRows }
+  const subject = {
+    statement,
+    analyzed,
+    view,
+    checksRows,
+    ownedSql: checksRows ? ownedSqlOf(session, statement, analyzed) : undefined,
+  }
   let facts = describe(router, pending, subject)
   let outcome = route(analyzed.analysis, facts)
   // `route` asks in which database to look next for a missing row. Unlike its other questions, this one needs no query.
@@ -98,7 +109,21 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const isNotRunHere = outcome.reason === 'advisory-lock' || outcome.reason === 'transaction-has-failed'
   // A statement that only takes advisory locks, and does not run in this database, must not tie the transaction to it.
   const seen = facts.statement.lock !== undefined && isNotRunHere ? catalog.analyze(HARMLESS, server) : analyzed
-  return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery }
+  const ownedSql = outcome.takesOwnedRows === true ? subject.ownedSql : undefined
+  return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery, ownedSql }
+}
+
+/** Returns the text that limits a statement with SKIP LOCKED to the rows of its database, if there is one. */
+function ownedSqlOf(
+  { server: { parameters }, client, watch }: RoutedSession,
+  { sql }: Statement,
+  { analysis: { queueTenant } }: AnalyzedText,
+): string | undefined {
+  // The text of an EXECUTE is not the client's own, because the proxy has put its PREPARE before it.
+  if (queueTenant === undefined || sql === undefined || sql !== watch.statement?.sql) return undefined
+  const isReadable = isUtf8(parameters) || isAscii(Buffer.from(sql, 'latin1'))
+  const isPlain = isReadable && parameters.get('standard_conforming_strings') !== 'off'
+  return isPlain && client.reader.size <= STATEMENT_BYTES_MAX ? withOwnedRows(sql, queueTenant) : undefined
 }
 
 /**
@@ -184,11 +209,9 @@ function carryOut(
     case 'wait':
       if (outcome.reason === 'responses') return AGAIN
       if (outcome.reason === 'catalog') return awaitCatalog(session, pending.sinceMs)
-      // The statement waits for a poll, because the copy lags, or the database's ownership is unclear. A transaction that came
-      // from a database without all tenants (`isForwarded`) needs every earlier commit here, so `awaitCommits` also asks the
-      // owners for proof of those.
-      return outcome.reason === 'copy' && facts.transaction.isForwarded
-        ? awaitCommits(session, session.server.address, pending.sinceMs)
+      // The statement waits for a poll, because the copy may lack commits, or the database's ownership is unclear.
+      return outcome.reason === 'copy'
+        ? awaitCommits(session, session.server.address, pending)
         : awaitPoll(session, pending.sinceMs)
   }
 }

@@ -10,6 +10,7 @@ import { COPY_LEASE } from '@meridian/postgres'
 import type { Key } from '@meridian/topology'
 import type { Admission } from './admission.ts'
 import { COPY_EVERY_MS, hasCopyLease, isCurrent } from './facts/copy-watch.ts'
+import type { PendingStatement } from './facts/pending-statement.ts'
 import type { RoutedSession } from './routed-session.ts'
 
 /** Another database that has the rows of all tenants. */
@@ -63,17 +64,31 @@ export function isCatchingUp(
   return typeof owner !== 'string' && owner.clientAddress === copy.address
 }
 
-/** Makes a statement wait for the next poll of a copy that must have every commit from before `sinceMs`. */
-export function awaitCommits({ destinations, upstream }: RoutedSession, address: string, sinceMs: number): Admission {
-  const until = (signal: AbortSignal): Promise<void> => {
-    const { login } = upstream.options
-    const { copy } = destinations.watch(address, login)
-    // A receipt is an LSN that an owner sends on request. It proves the copy current sooner than the periodic heartbeats do.
-    // The reading database, where sessions without a tenant run, must do without. Writers elsewhere stop waiting for its copy
-    // once the heartbeats show it too old to be read. If receipts kept it readable, a client could miss its own write there.
-    if (address !== destinations.reading.address && hasCopyLease(copy.view))
-      destinations.receipts.request(address, sinceMs, login)
-    return copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
-  }
+/** Makes a statement wait for the next poll of a copy that must have every commit from before the statement arrived. */
+export function awaitCommits(session: RoutedSession, address: string, pending: PendingStatement): Admission {
+  // The wait itself begins only when all earlier messages are answered, which can take a round trip of its own.
+  pending.hasten(address)
+  const { destinations, upstream } = session
+  const until = (signal: AbortSignal): Promise<void> =>
+    destinations.watch(address, upstream.options.login).copy.next('reader', pending.sinceMs, COPY_EVERY_MS, signal)
   return { kind: 'wait', until }
+}
+
+/**
+ * Gets the proof that a copy has every commit from before `sinceMs` in one round trip, where the periodic heartbeats need up to
+ * 0.4 s more. It asks the owners for receipts, which are their present LSNs, and polls the copy until it has applied those.
+ */
+export async function proveCommits(
+  { destinations, upstream, ended }: RoutedSession,
+  address: string,
+  sinceMs: number,
+): Promise<void> {
+  const { login } = upstream.options
+  const { copy } = destinations.watch(address, login)
+  // A copy without a lease lags so far that receipts would not arrive sooner. The lease also bounds this loop: it ends once the
+  // copy is 2 s old.
+  while (!ended.signal.aborted && hasCopyLease(copy.view) && (copy.view?.currentAtMs ?? Infinity) < sinceMs) {
+    destinations.receipts.request(address, sinceMs, login)
+    await copy.next('reader', sinceMs, COPY_EVERY_MS, ended.signal)
+  }
 }

@@ -46,7 +46,7 @@ export function go(
     case 'complete-copy': {
       const copy = completeCopyFor(session, pending.sinceMs)
       if (copy === undefined) throw new Error('a statement is forwarded without a complete copy')
-      if (copy.state === 'late') return awaitCommits(session, copy.address, pending.sinceMs)
+      if (copy.state === 'late') return awaitCommits(session, copy.address, pending)
       transaction.noteForwarded()
       return routeTo(copy.key)
     }
@@ -57,12 +57,13 @@ export function go(
       const key = target.to === 'owner' ? target.key : tenancy.current
       const delay = target.to === 'owner' ? awaitReadyOwner(router, pending, subject, facts, key) : undefined
       if (delay !== undefined) return delay
+      if (target.reason === 'takes-turn') transaction.noteTurn(session.server.address)
       if (facts.database.state !== 'absent') return routeTo(destinations.routedKey(key))
       // This database lacks some tenants. If the target is also the complete copy, a snapshot that is taken there may have to
       // serve a later read of all tenants, so the copy must catch up first.
       const keepsSnapshot = facts.session.keepsSnapshot && facts.transaction.isOpen
       const copy = keepsSnapshot ? completeCopyFor(session, pending.sinceMs) : undefined
-      if (isCatchingUp(session, copy, key)) return awaitCommits(session, copy.address, pending.sinceMs)
+      if (isCatchingUp(session, copy, key)) return awaitCommits(session, copy.address, pending)
       transaction.noteForwarded()
       return routeTo(destinations.routedKey(key))
     }

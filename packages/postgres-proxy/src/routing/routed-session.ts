@@ -77,6 +77,8 @@ export interface RoutedSession {
     readonly key: Key | undefined
     /** Whether the transaction is routed to another database than the owner of this key. */
     isAwayFrom(key: Key | undefined): boolean
+    /** Whether routing the transaction by this key would end its visit. */
+    returnsBy(key: Key): boolean
   }
   /** `key` chooses the session's database now: 42 in both examples above. `isSettled`: the session has reached its owner. */
   readonly upstream: Readonly<{
@@ -113,6 +115,8 @@ export interface RoutedSession {
      */
     readonly permit: { reads(era: Era | undefined): void; lose(why: string): void } | undefined
   }
+  /** Whether a replay would have no results to compare, and so could not fail. No response may be outstanding. */
+  isReplayCertain(): boolean
   /** Runs one round trip to the database under a time limit. */
   step<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T>
   /** Notes that the session uses advisory locks or notifications at the home, the database that owns the global tables. */

@@ -36,4 +36,6 @@ export interface Subject {
   readonly view: CopyView | undefined
   /** The route depends on the statement's rows. That is not so in a database that owns all tenants. */
   readonly checksRows: boolean
+  /** If the statement takes rows by SKIP LOCKED: its text with a condition that limits it to the rows of its database. */
+  readonly ownedSql: string | undefined
 }

@@ -104,6 +104,11 @@ export class SessionRouter implements RouterView {
     return this.#admitted?.guardedQuery
   }
 
+  /** The text to run in place of a statement with SKIP LOCKED that has just been admitted, if any. It takes only owned rows. */
+  get ownedSql(): string | undefined {
+    return this.#admitted?.ownedSql
+  }
+
   /** Decides what becomes of the client's current Query or Bind. The session calls this again after each wait. */
   admit(given: Statement): Admission {
     const { session } = this
@@ -118,6 +123,7 @@ export class SessionRouter implements RouterView {
     else if (!isPlaced || server.address !== destinations.reading.address) this.write.noteNamed(session, statement)
     // This database's state says nothing about a statement that will run in another. So `RUN` here only lets the session go on
     // to move to its tenant's database, where it calls `admit` again before it sends the statement.
+    this.#admitted = undefined
     if (!isPlaced) return RUN
     const { admission, analyzed, checksRows } = (this.#admitted = admit(this, statement, this.#waiting))
     this.#counter.routed(this.#admitted)

@@ -32,6 +32,7 @@ import type { Phase, Resumed } from './phase.ts'
 import { Prelude } from './prelude.ts'
 import { Refusals } from './refusals.ts'
 import { Recorder } from './replay/recording.ts'
+import { acceptsSetting, Replay } from './replay/replay.ts'
 import type { ReplayStatistics } from './replay/statistics.ts'
 import { Tenancy } from './tenancy.ts'
 import { Transaction } from './transaction.ts'
@@ -310,6 +311,12 @@ export class SessionContext implements RoutedSession {
   isAnswered(): boolean {
     if (!this.exchange.isAnswered && this.exchange.isInBatch) this.toServer.add(FLUSH)
     return this.exchange.isAnswered
+  }
+
+  /** Whether a replay would have no results to compare, and so could not fail. No response may be outstanding. */
+  isReplayCertain(): boolean {
+    const recording = this.tenancy.change === undefined ? this.recorder.readShortened() : undefined
+    return recording !== undefined && acceptsSetting(recording) && Replay.of(recording)?.isChecking === false
   }
 
   /** Makes the client's current message wait until something has changed. Returns false, for a handler to return. */

@@ -30,6 +30,7 @@ import { prepareMissing } from './missing-statements.ts'
 import { asksForReplay } from './mixed-commit.ts'
 import { findTenant, followTenant, isRepeated, leadTo, nameTenant } from './naming.ts'
 import type { Scope } from './naming.ts'
+import { messageFor } from './owned-rows.ts'
 import type { Resumed } from './phase.ts'
 import { canStandIn } from './refusals.ts'
 import { asksForHiddenWrite } from './replay/hidden-write.ts'
@@ -341,6 +342,11 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   if (translated instanceof SqlError) return refuse(session, translated)
   // If the message uses a prepared statement that this database lacks, that is prepared first.
   if (session.upstream.missing.size > 0 && !prepareMissing(session)) return false
+  const { ownedSql } = session.router
+  const limited =
+    ownedSql === undefined || watch.statement === undefined ? undefined : messageFor(session, ownedSql, translated)
+  if (limited === 'incomplete') return false
+  if (limited === 'waits') return session.block()
   session.transaction.boundaries.sent(reader, watch.statement, changeBy(session, meaning, scope))
   // A SET or RESET for the session takes effect now. Inside a transaction, it may yet be rolled back, so the database is asked
   // for the session's tenant afterwards (`doubtSessionTenant`).
@@ -351,7 +357,7 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   else tenancy.confirmSet()
   watch.sent()
   // `guardedQuery` is a COPY FROM with an added check, which fails at the first row of another owner's tenant.
-  const replacement = translated ?? session.router.guardedQuery
+  const replacement = limited ?? translated ?? session.router.guardedQuery
   if (replacement !== undefined) return sendInPlace(session, replacement)
   session.pass(session.toServer)
   return true

@@ -179,6 +179,7 @@ function factsOf(
       wasRerouted,
       wasSentHome: false,
       hops,
+      isTakingTurn: false,
       regional: bond === 'regional' ? 'is tied to its region' : undefined,
       hasLocked: bond === 'home',
       hasWritten: bond === 'tenant',
@@ -186,6 +187,8 @@ function factsOf(
       hasWrittenGlobal: false,
       hasWrittenOnlyGlobal: false,
       isApartFromSession: no,
+      returnsBy: no,
+      isReplayCertain: no,
       hasOldSnapshot: no,
       hasUnusedSnapshot: no,
       wouldReplayAtHome: no,
@@ -217,6 +220,7 @@ function factsOf(
       isReadLater: false,
       isAtomic: true,
       isRejected: false,
+      canTakeOwnedRows: analysis.queueTenant !== undefined,
       rewinds: false,
       worksAfterRewind: false,
       worksAfterEnd: false,
@@ -261,6 +265,7 @@ function answersOf(
     visibleRows: 'all',
     nextOwner: asked.includes('next-owner') ? owned : undefined,
     probed: (extent) => (asked.includes('probes') ? probed(extent) : undefined),
+    turn: asked.includes('probes') ? owned : undefined,
     // This is asked only if `mayHaveObstacles` is true.
     obstacles: ['temporary tables'],
     // Features that the statement only possibly uses are ruled out, its DDL is not on a temporary table (`isShadowed`), and the

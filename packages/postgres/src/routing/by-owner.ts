@@ -193,7 +193,8 @@ function remedyForUnproven({ analysis: { homeOnly, changesRoles }, facts }: Situ
   return `Name the tenant that it works for, by SET LOCAL meridian.key. ${stable} ${IN_EACH_REGION}`
 }
 
-function refuseOtherOwner(at: Situation, action: string): Route {
+/** Refuses a statement whose rows have an owner to which its transaction cannot go. */
+export function refuseOtherOwner(at: Situation, action: string): Route {
   const use = regionalUseOf(at)
   return refuse(use === undefined ? refusal('second-owner', { action }) : refusal('tied-to-region', { use }))
 }

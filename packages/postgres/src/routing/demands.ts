@@ -6,6 +6,7 @@
 // only the owner can answer, as of `xmin`. `unproven` describes code that the analyzer cannot follow. A transaction `isAway` if
 // it has left its tenant's database. The owner is `missing` if this database has no row with a key that the statement names.
 
+import type { StatementAnalysis } from '../statements/analysis.ts'
 import type { Situation } from './facts.ts'
 
 /** What {@link actionForOwner} returns for code that the analyzer cannot follow. */
@@ -32,3 +33,14 @@ export function actionForOwner({ analysis, facts: { session, transaction }, owne
 export const needsLatest = (at: Situation): boolean =>
   at.analysis.needsLatest === true ||
   (at.owner === 'missing' && (at.analysis.writes.has('tenant') || actionForOwner(at) !== undefined))
+
+/** Whether a statement reads replicated rows, and leaves nothing behind on which the rest of its transaction could depend. */
+export function isPlainRead(analysis: StatementAnalysis): boolean {
+  const { reach, writes, locks, perDatabase, regional, unproven, ownerOnly, homeOnly, opensCursor } = analysis
+  // `isOpaque`: the statement may do more than its text shows. `perDatabase` lists features such as advisory locks.
+  if (reach === 'none' && !analysis.touches.has('global')) return false
+  if (analysis.isOpaque || analysis.changesSettings || analysis.readsCursor) return false
+  if (writes.size + locks.size + perDatabase.length > 0) return false
+  // Each of these, if set, ties the statement to one database, or leaves a cursor open.
+  return (analysis.targetPins ?? regional ?? unproven ?? ownerOnly ?? homeOnly ?? opensCursor) === undefined
+}

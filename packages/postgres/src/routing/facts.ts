@@ -78,6 +78,8 @@ export interface TransactionFacts {
   readonly wasSentHome: boolean
   /** How often the transaction has changed its database. */
   readonly hops: number
+  /** The transaction has come here because it is this owner's turn to give work to its statement with SKIP LOCKED. */
+  readonly isTakingTurn: boolean
   /** What an earlier statement has tied to the region, as a phrase that continues "this transaction", such as `uses NOTIFY`. */
   readonly regional: string | undefined
   /** A statement has locked rows or changed a role in this database. */
@@ -91,6 +93,10 @@ export interface TransactionFacts {
   readonly hasWrittenOnlyGlobal: boolean
   /** The transaction runs in another database than the one in which its session would run COMMIT PREPARED. */
   isApartFromSession(): boolean
+  /** Going to the owner of this tenant would bring the transaction back to the database from which the proxy has led it away. */
+  returnsBy(key: Key): boolean
+  /** A replay could not fail: it would repeat no statement whose result has told the client anything about rows. */
+  isReplayCertain(): boolean
   /** The transaction keeps a snapshot that was taken while the copy was not current. */
   hasOldSnapshot(): boolean
   /** The transaction keeps a snapshot from which the client has read nothing yet, so that it could begin again. */
@@ -156,6 +162,8 @@ interface StatementFacts {
   readonly isAtomic: boolean
   /** The database is certain to reject the statement, because its transaction has failed. */
   readonly isRejected: boolean
+  /** The statement takes rows by SKIP LOCKED, and the proxy can make it skip the rows of other owners too. */
+  readonly canTakeOwnedRows: boolean
   /** The text returns to a savepoint. */
   readonly rewinds: boolean
   /** The text has further statements after ROLLBACK TO, or after the end of the transaction. */
@@ -222,6 +230,8 @@ interface Answers {
    * down.
    */
   probed(extent: ProbeExtent): (Owned & { readonly isConclusive: boolean }) | undefined
+  /** One of the owners at which probes have found work for a statement with SKIP LOCKED, or `here` if none has any. */
+  readonly turn: Owned | undefined
   /** The session's state that cannot move, in words. */
   readonly obstacles: readonly string[] | undefined
   /**

@@ -88,6 +88,10 @@ export type Ask = { readonly kind: 'ask' } & (
       readonly extent: ProbeExtent
       /** The transaction could go to another owner that the probes find. */
       readonly mayGo: boolean
+      /** The statement has another way to run, such as forwarding, so the probes must neither fail it nor delay it much. */
+      readonly hasFallback: boolean
+      /** The probes look for the owners that have work for SKIP LOCKED, and their answer is the `turn`. */
+      readonly choosesTurn?: boolean
     }
 )
 
@@ -107,6 +111,8 @@ interface Duties {
    * still do so when the rows of its cursor or portal are fetched.
    */
   readonly reliesOnSettings?: StatementAnalysis
+  /** The statement must get a condition by which its SKIP LOCKED also skips the rows of other owners. */
+  readonly takesOwnedRows?: boolean
   /** The statement uses advisory locks or notifications at the home, which end if the home moves. */
   readonly usesHome?: boolean
 }

@@ -19,7 +19,7 @@
 //
 // `routeByOwner` is pure, so it is called again whenever more is known. `routePart` first tries it with an unknown owner, which
 // is enough for most reads. `routeFound` calls it with the owner that the statement's values name, and again with the owner that
-// probes have found. `confirmed` calls it once more if obstacles keep the session from leaving.
+// probes have found. `confirmed.ts` calls it once more if obstacles keep the session from leaving.
 //
 // A `Situation` is a part with the facts and its `owner`: `here`, `elsewhere`, `frozen` (here, but paused, as for a move),
 // `unasked` (a look-up has yet to run), `missing` (a look-up has found no row), or `unknown` (no single owner can be named).
@@ -31,13 +31,16 @@
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
-import { needsLatest } from './demands.ts'
+import { confirmed } from './confirmed.ts'
+import { isPlainRead } from './demands.ts'
 import { areChecksOn, asksOwnership, copyFor } from './facts.ts'
 import type { Facts, ProbeExtent, Situation } from './facts.ts'
 import { refuse, run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
 import { mayGo } from './pinning.ts'
 import { refusal } from './reasons.ts'
+import { routeBack } from './returning.ts'
+import { routeWorker } from './workers.ts'
 
 /**
  * Returns the route of one part. Its `reach` is `none` if it uses no tenant table, and `open` if it may reach any tenant.
@@ -46,15 +49,18 @@ import { refusal } from './reasons.ts'
 export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   const { reach, writes, locks, regional, unproven } = analysis
   const needsSettings = reach !== 'none' || unproven !== undefined || mayNeedHome(analysis, facts)
-  if (!needsSettings && locks.size === 0 && regional === undefined) return run('no-tenant-rows')
+  const unknown: Situation = { analysis, facts, owner: 'unknown' }
+  if (!needsSettings && locks.size === 0 && regional === undefined)
+    return isGlobalReadAway(unknown) ? { ...run('no-tenant-rows'), mayLeaveOut: true } : run('no-tenant-rows')
   // The settings say how old a copy may be (`meridian.max_age`), and which isolation level applies.
   if (needsSettings && areChecksOn(facts)) {
     if (!facts.session.areSettingsKnown && !facts.transaction.hasFailed) return { kind: 'ask', reason: 'settings' }
     if (!facts.session.hasValidMaxAge && reach !== 'none') return refuse(refusal('invalid-max-age'))
   }
+  const special = routeBack(unknown) ?? routeWorker(unknown)
+  if (special !== undefined) return special
   // First try without knowing the owner. A current copy answers a plain read whoever owns the rows, which saves the look-ups.
   // Only the answer `run` is kept. Any other may change once the owner is known, so `routeFound` decides again.
-  const unknown: Situation = { analysis, facts, owner: 'unknown' }
   const onlyReads = !writes.has('tenant') && unproven === undefined && analysis.needsLatest !== true
   const forAnyOwner = onlyReads ? routeByOwner(unknown) : undefined
   if (forAnyOwner?.kind === 'run') return mayLeaveOut(unknown) ? leftOutUnlessStale(unknown, forAnyOwner) : forAnyOwner
@@ -122,31 +128,46 @@ function routeFound(at: Situation): Route {
   if (!areChecksOn(at.facts)) return withoutChecks(at, outcome)
   const extent = probeExtent(at, outcome)
   if (extent === undefined) return confirmed(at, outcome)
-
   // Probes need the connection, so the database must first answer all earlier messages.
   if (!at.facts.transaction.isAnswered) return wait('responses')
+  // For a read, forwarding is preferred to another owner that the probes find, because a copy of all tenants can serve the later
+  // reads of the transaction too.
+  const probed = routeByProbes(at, extent, isForwarding(outcome) && extent === 'local')
+  if (probed !== undefined) return probed
+  const otherwise = confirmed(at, outcome)
+  if (extent === 'remote' || otherwise.kind === 'ask' || !mayAskOwners(at)) return otherwise
+  // The probes of this database have not settled it. If they have found another owner, asking that would tell nothing new.
+  if (at.facts.answers.probed('local')?.owner === 'elsewhere') return otherwise
+  return routeByProbes(at, 'remote', isForwarding(otherwise)) ?? otherwise
+}
+
+/**
+ * Returns the route by the owner that probes find, or undefined if they find none to which the statement should go.
+ *
+ * @param isForwardable the statement only reads, and is forwarded unless this database owns its rows
+ */
+function routeByProbes(at: Situation, extent: ProbeExtent, isForwardable: boolean): Route | undefined {
   const [probed, mayGoThere] = [at.facts.answers.probed(extent), mayGo(at, 'probed-owner')]
-  if (probed === undefined) return { kind: 'ask', reason: 'probes', part: at.analysis, extent, mayGo: mayGoThere }
+  const hasFallback = isForwardable && extent === 'remote'
+  if (probed === undefined)
+    return { kind: 'ask', reason: 'probes', part: at.analysis, extent, mayGo: mayGoThere, hasFallback }
   const there: Situation = { ...at, owner: probed.owner, key: probed.key }
   // `reliesOnProbes` tells the proxy that it may have to repeat the probes before the client gets its result.
   if (probed.owner === 'here' || probed.owner === 'frozen')
     return { ...confirmed(there, routeByOwner(there)), reliesOnProbes: extent }
-  // After probes of this database only, forwarding is preferred to the owner that they found, because a copy of all tenants can
-  // serve the later reads of the transaction too.
-  const prefersCopy = isForwarding(outcome) && extent === 'local'
-  return probed.owner === 'elsewhere' && mayGoThere && !prefersCopy
+  return probed.owner === 'elsewhere' && mayGoThere && !isForwardable
     ? confirmed(there, routeByOwner(there))
-    : confirmed(at, outcome)
+    : undefined
 }
 
 const isForwarding = (outcome: Route): boolean => outcome.kind === 'go' && outcome.to === 'complete-copy'
 
 /**
- * Returns where probes should run: only in this database (`local`), or at all other owners too (`remote`). Returns undefined if
+ * Returns where probes should run first: only in this database (`local`), or at all other owners too (`remote`). Returns undefined if
  * they cannot improve on `outcome`, the route without them.
  */
 function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
-  const { probePlan, reach, locks, ownerOnly } = at.analysis
+  const { probePlan, reach, ownerOnly } = at.analysis
   const { session, transaction, database } = at.facts
   if (probePlan === undefined || (at.owner !== 'unknown' && at.owner !== 'missing')) return undefined
   // In the state `owner`, this database owns all ranges of tenants, so there is no other owner to find.
@@ -160,20 +181,28 @@ function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
     // A probe that is unlikely to help must not take the transaction's snapshot before the copy has caught up.
     if (!isOutage || (session.keepsSnapshot && !isLocal)) return undefined
   } else if (outcome.kind !== 'refuse' && !isForwarding(outcome)) return undefined
-  // This statement locks rows of any tenant, or reads what only an owner has (`ownerOnly`, such as `xmin`). With probes, a job
-  // queue's FOR UPDATE would work only until two regions have jobs at once, so it is better refused from the start.
-  if ((locks.has('tenant') || ownerOnly !== undefined) && reach === 'open') return isLocal ? 'local' : undefined
-  return shouldAskOwners(at, outcome) ? 'remote' : 'local'
+  // This statement reads what only an owner has (`ownerOnly`, such as `xmin`) of any tenant, which works only by chance unless
+  // global rows select its tenants.
+  if (ownerOnly !== undefined && reach === 'open') return isLocal ? 'local' : undefined
+  // A read that can be forwarded, or a lock whose tenants global rows select, begins with this database. `routeFound` asks the
+  // other owners if that is not enough.
+  if (isLocal && locksAnyTenant(at)) return 'local'
+  return (outcome.kind === 'refuse' || writesOrLocks(at)) && mayAskOwners(at) ? 'remote' : 'local'
 }
 
-/** Whether the probes should also run at the other owners, which is useful only if this database keeps no copy of some tenants. */
-function shouldAskOwners(at: Situation, outcome: Route): boolean {
+/** Whether a statement writes or locks rows, or its transaction has written some. A complete copy need not own those. */
+const writesOrLocks = ({ analysis: { writes, locks }, facts: { transaction } }: Situation): boolean =>
+  writes.size + locks.size > 0 || (transaction.isOpen && (transaction.hasWritten || transaction.hasWrittenGlobal))
+
+const locksAnyTenant = ({ analysis }: Situation): boolean => analysis.locks.has('tenant') && analysis.reach === 'open'
+
+/** Whether probes at the other owners can help: this database keeps no copy of some tenants, or a copy cannot serve a lock. */
+function mayAskOwners(at: Situation): boolean {
   const { session, transaction, database } = at.facts
   // Other owners cannot tell what they had when the transaction took its snapshot.
-  if (copyFor(at) !== 'absent' || (session.keepsSnapshot && transaction.isOpen) || !database.hasOwners()) return false
-  // Asking the owners costs a round trip, so a plain read is simply forwarded. It pays if the alternative is a refusal, or if the
-  // statement or its transaction writes: the copy to which it would be forwarded need not own the written rows.
-  return outcome.kind === 'refuse' || at.analysis.writes.size > 0 || (transaction.isOpen && transaction.hasWritten)
+  if ((session.keepsSnapshot && transaction.isOpen) || !database.hasOwners()) return false
+  if (at.analysis.ownerOnly !== undefined && at.analysis.reach === 'open') return false
+  return copyFor(at) === 'absent' || locksAnyTenant(at)
 }
 
 /** With the checks off, every statement runs, and is counted if they would have intervened. */
@@ -186,43 +215,6 @@ function withoutChecks({ analysis, facts }: Situation, outcome: Route): Route {
   return findsOwner && analysis.writes.has('tenant')
     ? run('fence-decides')
     : { ...run('checks-are-off'), isUnchecked: true }
-}
-
-/**
- * Makes the last checks of a route, and returns it unless one of them intervenes:
- *
- * 1. Any route but a plain `run` first waits for the database's outstanding responses.
- * 2. A statement that would run on too old a snapshot restarts its transaction, if that is possible.
- * 3. A transaction that would leave is routed again as one that must stay, if its session has obstacles.
- */
-function confirmed(at: Situation, outcome: Route): Route {
-  const { session, transaction, answers } = at.facts
-  if (outcome.kind === 'run' && !needsNewSnapshot(at)) return outcome
-  // Earlier responses may end the transaction, or show that it has written.
-  if (!transaction.isAnswered) return wait('responses')
-  if (outcome.kind === 'run')
-    return transaction.mayBeginAgain ? { kind: 'go', to: 'new-snapshot', reason: 'needs-latest-rows' } : outcome
-  // Going to the owner of a frozen tenant only means waiting here, and a return to the session's own database loses no state.
-  const leaves =
-    outcome.kind === 'go' && (outcome.to === 'owner' ? at.owner !== 'frozen' : outcome.to !== 'session-database')
-  if (!leaves || !session.mayHaveObstacles || transaction.hasFailed) return outcome
-  if (answers.obstacles === undefined) return { kind: 'ask', reason: 'obstacles' }
-  if (answers.obstacles.length === 0) return outcome
-  // Try to run the statement here, because its table may be a temporary one of the same name. If it is not, the database's
-  // triggers refuse the write.
-  const staying = routeByOwner({ ...at, hasObstacles: true })
-  const state = answers.obstacles.join(' and ')
-  return staying.kind === 'refuse' ? refuse(refusal('session-cannot-leave', { state })) : staying
-}
-
-/**
- * Whether the copy has the latest commits now (`hasLatest`), but the transaction's snapshot may not. Under REPEATABLE READ, a
- * Parse or a look-up may have taken it earlier. It can be replaced only while the client has read nothing from it.
- */
-function needsNewSnapshot(at: Situation): boolean {
-  const { session, transaction, database } = at.facts
-  const isOnCopy = at.owner !== 'here' && at.owner !== 'frozen' && database.hasLatest && !session.keepsToOwned
-  return isOnCopy && needsLatest(at) && transaction.hasUnusedSnapshot()
 }
 
 /**
@@ -244,14 +236,14 @@ function mayLeaveOut({ analysis, facts }: Situation): boolean {
   return !analysis.touches.has('global') || database.isHome() === true || database.completeOwners() === 'none'
 }
 
-/** Whether a statement reads rows of tenants, and leaves nothing behind on which the rest of its transaction could depend. */
-function isPlainRead(analysis: StatementAnalysis): boolean {
-  const { reach, writes, locks, perDatabase, regional, unproven, ownerOnly, homeOnly, opensCursor } = analysis
-  // `isOpaque`: the statement may do more than its text shows. `perDatabase` lists features such as advisory locks.
-  if (reach === 'none' || analysis.isOpaque || analysis.changesSettings || analysis.readsCursor) return false
-  if (writes.size + locks.size + perDatabase.length > 0) return false
-  // Each of these, if set, ties the statement to one database, or leaves a cursor open.
-  return (analysis.targetPins ?? regional ?? unproven ?? ownerOnly ?? homeOnly ?? opensCursor) === undefined
+/**
+ * Whether a forwarded transaction reads global rows in a database that has their latest values, and a later replay may skip that
+ * read. Most transactions have such reads, and could not return if a replay had to get the same results.
+ */
+function isGlobalReadAway(at: Situation): boolean {
+  const { session, transaction, database } = at.facts
+  if (!transaction.isForwarded || !transaction.isAway || !session.areSettingsKnown) return false
+  return database.isFollowing() && mayLeaveOut(at)
 }
 
 /**

@@ -36,7 +36,7 @@ export const REFUSALS = {
   // The rows of the statement have another owner, or several.
   'needs-one-owner': {
     code: '0A000',
-    when: 'The statement locks rows, reads them as `SERIALIZABLE`, or reads system columns such as `xmin`, and its conditions do not confine it to one owner.',
+    when: 'The statement locks rows, reads them as `SERIALIZABLE`, or reads system columns such as `xmin`, and its conditions do not confine it to one owner. A row lock is refused only if probes find matching rows of two owners, or cannot be used.',
     message: 'meridian: this statement {action} that several regions may own: it {cause}',
     hint: `${NAME_TENANT}. ${IN_EACH_REGION}`,
   },
@@ -381,10 +381,14 @@ export const ROUTES = {
   'writes-tenant': 'The statement writes a tenant that another database owns, and goes there.',
   'owner-must-run':
     'The statement locks rows, reads them as `SERIALIZABLE`, reads system columns or runs code that the proxy cannot follow. It goes to the owner of its tenant.',
+  'takes-turn':
+    'The statement takes rows by `SKIP LOCKED`. It goes to one of the owners that have matching rows, and takes only the rows of that owner.',
   'late-local-copy': "The region's copy of the tenant lags, so the read goes to the tenant's owner.",
   'no-local-copy': "The region has no complete copy, so the read goes to the tenant's owner.",
   'needs-complete-copy':
     'The statement needs tenants that its database lacks. It is forwarded to the nearest owner that has a copy of all tenants.',
+  'returns-to-region':
+    "A forwarded transaction has only read, and returns to its session's database for a read of a tenant that is owned there.",
   'writes-global-rows': 'The statement writes global rows, and goes to the home.',
   'locks-global-rows': 'A session without a tenant locks global rows, and goes to the home.',
   'needs-home': 'The statement changes a role or reads system columns of global rows, and goes to the home.',

@@ -39,4 +39,10 @@ describe('a copy lease', () => {
     const expected = [{ atMs: 9_900, lsns: new Map(Object.entries({ us: 7, ap: 9 })) }]
     expect(viewAfter(NEVER, { ...polled, receipts, ageMs }, 10_000, expected).leasedAtMs).toBe(wanted)
   })
+
+  it('is not renewed by receipts in the reading database, although they show that it has the latest commits', () => {
+    const expected = [{ atMs: 9_900, lsns: new Map([['eu', 7]]), isReading: true }]
+    const view = viewAfter(NEVER, { ...polled, receipts: { eu: 7 } }, 10_000, expected)
+    expect(view).toMatchObject({ currentAtMs: 9_900, leasedAtMs: 9_500 })
+  })
 })

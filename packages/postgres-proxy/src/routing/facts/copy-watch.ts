@@ -81,6 +81,11 @@ export interface Demand {
 export interface ExpectedReceipts {
   readonly atMs: number
   readonly lsns: ReadonlyMap<string, number>
+  /**
+   * The copy is that of the reading database. The commits that wait for it judge its age only by the heartbeats, so the receipts
+   * must not extend its lease.
+   */
+  readonly isReading?: boolean
 }
 
 /** The most sets of receipts that are awaited at one time. The oldest are dropped. */
@@ -139,11 +144,12 @@ export function viewAfter(
   )
   // The copy has all commits up to the later of two times: that which the heartbeats prove, and that which the receipts do.
   const atMs = Math.max(sentAtMs - ageMs, Math.min(sentAtMs, applied?.atMs ?? -Infinity))
+  const leasableAtMs = applied?.isReading === true ? sentAtMs - ageMs : atMs
   return {
     ...seen,
     completeAtMs: sentAtMs,
     currentAtMs: Math.max(currentAtMs, atMs),
-    leasedAtMs: status.isLeased ? Math.max(leasedAtMs, atMs) : leasedAtMs,
+    leasedAtMs: status.isLeased ? Math.max(leasedAtMs, leasableAtMs) : leasedAtMs,
   }
 }
 
@@ -208,12 +214,9 @@ export class CopyWatch {
     })
   }
 
-  /**
-   * Lets the next polls look for these receipts. Do not use it for the reading database: the commits that wait for that one judge
-   * its age only by the heartbeats, so its readers must do the same.
-   */
+  /** Lets the next polls look for these receipts. */
   expect(receipts: ExpectedReceipts): void {
-    this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipts]
+    this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipts].toSorted((a, b) => a.atMs - b.atMs)
     if (this.#isInstalled) this.#poll(false)
   }
 

@@ -91,6 +91,7 @@ function transactionFacts(router: RouterView, { statement, view }: Subject, nowM
     wasSentHome: transaction.wasSentHome,
     // How often it has changed its database.
     hops: transaction.hops,
+    isTakingTurn: (transaction.leavesForTurn ?? session.server.address) !== session.server.address,
     // What ties it to this database, as a phrase for an error message, such as `uses NOTIFY`.
     regional: transaction.regional,
     hasLocked: transaction.hasLocked,
@@ -101,6 +102,8 @@ function transactionFacts(router: RouterView, { statement, view }: Subject, nowM
     hasWrittenOnlyGlobal: globalWrite.mayBeReplayed,
     // The transaction runs in another database than the one in which its session would run COMMIT PREPARED.
     isApartFromSession: () => tenancy.isDiverted && tenancy.isAwayFrom(tenancy.key),
+    returnsBy: (key) => tenancy.returnsBy(key),
+    isReplayCertain: () => session.isReplayCertain(),
     hasOldSnapshot: () => {
       const snapshot = keptSnapshot()
       return snapshot !== undefined && !isCopyCurrent(router, snapshot.view, snapshot.atMs, snapshot.atMs)
@@ -221,6 +224,7 @@ function statementFacts(session: RoutedSession, subject: Subject, sinceMs: numbe
     isReadLater: !isQuery || analyzed.analysis.opensCursor !== undefined,
     isAtomic,
     isRejected: isRejected(session, statement),
+    canTakeOwnedRows: subject.ownedSql !== undefined,
     // The text has ROLLBACK TO. The next two say whether it has further work after that, or after its COMMIT or ROLLBACK.
     rewinds,
     worksAfterRewind,

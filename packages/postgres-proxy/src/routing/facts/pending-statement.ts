@@ -14,11 +14,12 @@ import type { Named, PerDatabase, StatementAnalysis } from '@meridian/postgres/s
 import { OBSTACLES_SQL, obstaclesOf } from '../../sql/obstacles.ts'
 import { HOME_IS_BEHIND } from '../admission.ts'
 import type { Admission } from '../admission.ts'
+import { completeCopyFor, proveCommits } from '../forwarding.ts'
 import type { Confirmation } from '../result-gate.ts'
 import type { RouterView, Subject } from '../router-view.ts'
 import { hasReusableKey, namesOnly, NONE, ownerOf, parametersOf } from './owners.ts'
 import type { Found } from './owners.ts'
-import { askProbes, placeOf } from './probes.ts'
+import { askProbes, chooseTurn, placeOf } from './probes.ts'
 import type { Probed } from './probes.ts'
 import { ask, askValues, lookUp } from './queries.ts'
 import { SETTINGS_SQL } from './settings.ts'
@@ -40,12 +41,16 @@ export class PendingStatement {
   #visibleRows: Facts['answers']['visibleRows']
   /** The results of probes in this database only (`local`), and at the other owners too (`remote`). */
   #probed: Partial<Record<ProbeExtent, Probed>> | undefined
+  /** The owner at which a statement with SKIP LOCKED looks for work this time. */
+  #turn: Owned | undefined
   #obstacles: readonly string[] | undefined
   /** The features that databases do not share, such as advisory locks, whose use the database has not ruled out. */
   #confirmedUses: readonly PerDatabase[] | undefined
   /** The statement is DDL that changes only temporary relations. */
   #isShadowed: boolean | undefined
   #isHomeCurrent = false
+  /** The copy for which `hasten` is at work. */
+  #hastened: string | undefined
 
   constructor(router: RouterView) {
     this.#router = router
@@ -63,7 +68,7 @@ export class PendingStatement {
 
   /** Forgets what the database has said about rows, because the transaction has another database or snapshot now. */
   forgetRows(): void {
-    this.#found = this.#visibleRows = this.#probed = undefined
+    this.#found = this.#visibleRows = this.#probed = this.#turn = undefined
   }
 
   /** Returns the answers that still hold. @param hasLatest the database has every commit from before the statement arrived */
@@ -93,6 +98,7 @@ export class PendingStatement {
         const probed = this.#probed?.[extent]
         return probed && { ...placeOf(session, probed.tenants), isConclusive: probed.tenants !== undefined }
       },
+      turn: this.#turn,
       obstacles: this.#obstacles,
       confirmedUses: this.#confirmedUses,
       isShadowed: this.#isShadowed,
@@ -144,6 +150,8 @@ export class PendingStatement {
       case 'shadowing':
         return lookUp(router, [shadowedSql], ([result]) => void (this.#isShadowed = result !== undefined))
       case 'keys':
+        // A look-up in a distant copy takes a round trip. If it finds nothing, the statement needs the latest commits there.
+        if (facts.transaction.isForwarded && facts.transaction.isAway) this.hasten(session.server.address)
         return this.#lookUpKeys(facts.database)
       // Could a privilege or a row-level security policy have hidden a row from the look-ups? `mayHideSql` fails, and so has no
       // result, without the privilege. Otherwise it returns whether a policy applies.
@@ -155,14 +163,29 @@ export class PendingStatement {
             this.#visibleRows = mayHide.includes(undefined) ? 'none' : mayHide.includes('true') ? 'some' : 'all'
           },
         )
-      case 'probes':
+      case 'probes': {
+        if (question.choosesTurn === true)
+          return askProbes(router, subject, question, facts, ({ tenants }) => {
+            this.#turn = chooseTurn(session, tenants, question.mayGo)
+          })
+        // The complete copy catches up while the owners are asked, so that forwarding costs no more than without the probes.
+        const copy = question.hasFallback ? completeCopyFor(session, this.sinceMs) : undefined
+        if (copy !== undefined) this.hasten(copy.address)
         return askProbes(router, subject, question, facts, (probed) => {
           this.#probed = { ...this.#probed, [question.extent]: probed }
         })
+      }
       // The caller answers this question at once with `searchNextOwner`. It gets here only if `route` ignores that answer.
       case 'next-owner':
         throw new Error('the next owner was asked for twice')
     }
+  }
+
+  /** Begins to get the proof that a copy has every commit from before the statement arrived, and does not wait for it. */
+  hasten(address: string): void {
+    if (this.#hastened === address) return
+    this.#hastened = address
+    void proveCommits(this.#router.session, address, this.sinceMs).finally(() => (this.#hastened = undefined))
   }
 
   /**

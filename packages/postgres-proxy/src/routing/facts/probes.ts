@@ -7,7 +7,8 @@
 // statement. So a result may need a confirmation: the proxy repeats the probes on another connection, and withholds the result
 // until they have shown that this database owns all tenants that the statement can reach.
 
-import { LinkedAbort, systemClock } from '@meridian/loop'
+import { randomInt } from 'node:crypto'
+import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import { COPY_LEASE, holds, union } from '@meridian/postgres'
 import { refusal } from '@meridian/postgres/routing'
 import type { Ask, Facts, Owned } from '@meridian/postgres/routing'
@@ -19,6 +20,7 @@ import { statement as question } from '../../server-connection.ts'
 import { asBytes, IN_TRANSACTION } from '../../wire/messages.ts'
 import { refusalError, SqlError } from '../../wire/sql-error.ts'
 import type { Admission } from '../admission.ts'
+import { isDown } from '../outage.ts'
 import type { Confirmation } from '../result-gate.ts'
 import type { RoutedSession } from '../routed-session.ts'
 import type { RouterView, Subject } from '../router-view.ts'
@@ -27,7 +29,12 @@ import { queryInSession } from './queries.ts'
 
 /** The pause before owners that could not answer are asked again, ms. */
 const AGAIN_MS = 100
-const SET_ROLE = `select set_config('role', $1, true)`
+/**
+ * The time limit for the probes of a statement that can do without them, ms. The database ends their queries after half of it,
+ * which leaves the rest for a login.
+ */
+const OPTIONAL_MS = 2_000
+const SET_UP = `select set_config('role', $1, true), set_config('statement_timeout', $2, true)`
 
 export interface Probed {
   /** The tenants whose rows the statement can reach. Undefined if they could be any. */
@@ -50,7 +57,8 @@ class Unanswered extends Error {}
 
 /**
  * Makes a statement wait for its probes. If an owner cannot be asked, the wait ends without a result, so that the statement asks
- * again. Once it has waited too long (`isOverdue`), it is refused.
+ * again. Once it has waited too long (`isOverdue`), it is refused. A statement that has another way to run (`hasFallback`) takes
+ * that instead, and waits only for a move to end, or for the first poll of an owner.
  */
 export function askProbes(
   router: RouterView,
@@ -71,6 +79,10 @@ export function askProbes(
       onResult(await probe(router, { ...analyzed, analysis: asked.part }, parameters, asked, signal))
     } catch (error) {
       if (!(error instanceof Unanswered)) throw error
+      const isHopeless = (): boolean =>
+        error.cause !== undefined || session.destinations.owners.some(({ address }) => isDown(session, address, false))
+      if (asked.hasFallback && !signal.aborted && (isHopeless() || facts.statement.isOverdue()))
+        return onResult(UNKNOWN)
       if (facts.statement.isOverdue()) throw refusalError(refusal('probe-unanswered', { cause: error.message }))
       await session.destinations.changed(AGAIN_MS, signal)
     }
@@ -90,6 +102,31 @@ export function placeOf({ server, destinations }: RoutedSession, tenants: readon
 }
 
 /**
+ * Chooses one of the owners that have work for a statement with SKIP LOCKED, or this database if none has. The choice is random,
+ * because a fixed order could fall into step with a worker that polls several queues, and starve one.
+ *
+ * @param tenants those with matching rows. If they are not known, each owner that answers may have some
+ * @param mayGo the transaction can leave its database. If not, this database is chosen whenever it may have work
+ */
+export function chooseTurn(session: RoutedSession, tenants: readonly string[] | undefined, mayGo: boolean): Owned {
+  const { destinations, server, upstream } = session
+  const keys =
+    tenants?.map((tenant) => destinations.keyOf(tenant)) ??
+    destinations.owners
+      .filter(({ address }) => destinations.watch(address, upstream.options.login).owned.length > 0)
+      .map(({ key }) => key)
+  const byAddress = new Map(
+    keys.flatMap((key) => {
+      const found = destinations.find(key)
+      return typeof found === 'string' ? [] : [[found.clientAddress, key] as const]
+    }),
+  )
+  if (!mayGo && (tenants === undefined || byAddress.has(server.address))) return { owner: 'here' }
+  const [address = server.address, key] = [...byAddress][randomInt(byAddress.size || 1)] ?? []
+  return address === server.address ? { owner: 'here' } : { owner: 'elsewhere', key }
+}
+
+/**
  * Runs the probes, and decides whether their result needs a confirmation. `Probing` builds the queries, and this function
  * supplies the connections: `askHere` uses the client's own session, `askAt` a connection of the proxy with the session's role,
  * and `askBeside` such a connection to the session's database. The extent `local` asks only this database, and `remote` the other
@@ -97,13 +134,14 @@ export function placeOf({ server, destinations }: RoutedSession, tenants: readon
  *
  * A confirmation is needed if a probe has read a join column, and not just a tenant column. A commit before the statement's
  * snapshot could change that column, and so join the statement to rows of another tenant. That cannot happen if the probes and
- * the statement share a snapshot (`keepsSnapshot`), as under REPEATABLE READ.
+ * the statement share a snapshot (`keepsSnapshot`), as under REPEATABLE READ. A lock of any tenant's rows needs one too: a row of
+ * another owner may have arrived meanwhile, and a lock on its copy keeps no writer out.
  */
 async function probe(
   router: RouterView,
   analyzed: AnalyzedText,
   parameters: readonly Bound[],
-  { extent, mayGo }: Question,
+  { extent, mayGo, hasFallback, choosesTurn }: Question,
   signal: AbortSignal,
 ): Promise<Probed> {
   const [{ session, settings }, { analysis }] = [router, analyzed]
@@ -119,7 +157,7 @@ async function probe(
     const ask = async (limit: AbortSignal): Promise<Results> => {
       using either = new LinkedAbort(limit, signal)
       const statements = [
-        question(SET_ROLE, [asBytes(role ?? '')]),
+        question(SET_UP, [asBytes(role ?? ''), String(hasFallback ? OPTIONAL_MS / 2 : 0)]),
         question(COPY_LEASE.lookUpSql, [lookUpList(queries)]),
       ]
       const rows = await session.destinations.probes.ask(
@@ -130,31 +168,39 @@ async function probe(
       )
       return rows.slice(1).map((row) => tenantIn(row))
     }
-    return session.step(ask).catch((error: unknown) => {
-      throw error instanceof LoginRefused ? error : new Unanswered(messageOf(error), { cause: error })
-    })
+    return (hasFallback ? withTimeLimit(systemClock, OPTIONAL_MS, ask, signal) : session.step(ask)).catch(
+      (error: unknown) => {
+        throw error instanceof LoginRefused ? error : new Unanswered(messageOf(error), { cause: error })
+      },
+    )
   }
-  // This call only reads the session's present role, as which the other owners are asked.
-  if (extent === 'remote') await askHere([])
+  const { address } = session.server
+  const askBeside = (queries: readonly string[]): Promise<Results> => askAt(address, queries)
+  const askOthers: ProbedDatabases['askOthers'] = async (queriesFor) => {
+    // This call only reads the session's present role, as which the other owners are asked.
+    if (role === undefined) await askHere([])
+    return askOwners(session, queriesFor, askAt)
+  }
   const databases: ProbedDatabases = {
     askHere,
-    askOthers: extent === 'remote' ? (queriesFor) => askOwners(session, queriesFor, askAt) : undefined,
+    askOthers: extent === 'remote' ? askOthers : undefined,
     areHere: (tenants) => placeOf(session, tenants).owner === 'here',
     canGoTo: (tenants) => mayGo && placeOf(session, tenants).owner !== 'unknown',
   }
-  const probing = new Probing(analyzed, parameters, databases)
+  const probing = new Probing(analyzed, parameters, hasFallback ? sparingly(databases, askBeside) : databases)
   const tenants = await probing.findTenants()
+  // Such a statement takes only the rows of its database, whatever the probes have missed.
+  if (choosesTurn === true) return { tenants }
   if (probing.isOnlyRoute) return { tenants, isOnlyRoute: true }
   const keepsSnapshot = settings.keepsSnapshot && !session.exchange.isIdle
-  if (tenants === undefined || !probing.hasFollowedJoins || keepsSnapshot) return { tenants }
+  const locksAnyTenant = analysis.locks.has('tenant') && analysis.reach === 'open'
+  if (tenants === undefined || !(probing.hasFollowedJoins || locksAnyTenant) || keepsSnapshot) return { tenants }
   // Outside a transaction block, a write commits before its tenants could be confirmed, so it must be harmless without that. It
   // is if the statement writes no global rows, and its target is its only tenant table (`hasOnlyTarget`). For example, a DELETE
   // then at worst misses another owner's row that has only just begun to match, and still deletes the right rows here.
   if (analysis.writes.size > 0 && session.exchange.status !== IN_TRANSACTION)
     return analysis.probePlan?.hasOnlyTarget === true && analysis.writes.size === 1 ? { tenants } : UNKNOWN
 
-  const { address } = session.server
-  const askBeside = (queries: readonly string[]): Promise<Results> => askAt(address, queries)
   // The result stands if the probes find nothing new, or if a whole new search again finds only tenants of this database.
   const confirm = async (): Promise<boolean> => {
     if (await probing.isUnchanged(askBeside)) return true
@@ -169,6 +215,28 @@ async function probe(
     session.recorder.hasWritten || !session.destinations.probes.isConnected(address, session.upstream.options.login)
   const isHopeless = isDoubtful && databases.areHere(tenants) && !(await confirm().catch(unlessLoginFailed))
   return isHopeless ? UNKNOWN : { tenants, confirmation }
+}
+
+/**
+ * Limits the probes of a statement that can do without them. The other owners are
+ * asked once, because a second round trip would cost as much as forwarding. The queries that search this database's tenant
+ * tables use the proxy's own connection, where a slow one can be given up without ending the client's session. That connection
+ * misses the transaction's own writes, so these must not matter.
+ */
+function sparingly(databases: ProbedDatabases, askBeside: ProbedDatabases['askHere']): ProbedDatabases {
+  const { askHere, askOthers } = databases
+  let hasAsked = false
+  return {
+    ...databases,
+    askHere: (queries) => (hasAsked ? askBeside(queries) : askHere(queries)),
+    askOthers:
+      askOthers &&
+      ((queriesFor) => {
+        if (hasAsked) throw new Unanswered('one round trip has not settled it', { cause: 'limit' })
+        hasAsked = true
+        return askOthers(queriesFor)
+      }),
+  }
 }
 
 /** Rethrows a failed login, which says nothing about the statement, and so must not lead to a permanent refusal. */

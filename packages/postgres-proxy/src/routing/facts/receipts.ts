@@ -1,4 +1,4 @@
-// A statement that the proxy sends to another region's replicated copy must see every commit from before it arrived.
+// A forwarded read, or a DELETE that names no tenant, runs on a replicated copy, and must see every commit from before it arrived.
 // Heartbeats, the rows that each owner writes periodically into its replication stream, prove that only after a round trip and
 // up to 0.4 s. A receipt is quicker: on request, each other owner writes its present LSN into its stream, and the copy is
 // current as soon as it has applied them all. If a receipt cannot be had, the statement just waits for the heartbeats.
@@ -14,9 +14,11 @@ import type { ServerLogin } from '../../server-connection.ts'
 export const RECEIPT: Buffer = statement(COPY_LEASE.receiptSql, [])
 /** An unused connection is closed after this time, ms. */
 const IDLE_MS = 3_000
+/** The most rounds at one time. A statement that has to wait for a free one pays up to a round trip more. */
+const ROUNDS_MAX = 4
 
 /**
- * Requests receipts for all sessions of a proxy, one round at a time. A round asks every owner but the copy's own database. A
+ * Requests receipts for all sessions of a proxy, in rounds. A round asks every owner but the copy's own database. A
  * request commits, which may be slow. So it does not use the connections on which the proxy polls each database's ownership,
  * because all sessions depend on those polls.
  */
@@ -26,17 +28,17 @@ export class Receipts {
   /** When the last round for each copy began. */
   readonly #askedAtMs = new Map<string, number>()
   readonly #closed = new AbortController()
-  #isAsking = false
+  #running = 0
 
   constructor(destinations: Destinations) {
     this.#destinations = destinations
   }
 
-  /** Starts a round for the copy at `address`, unless one is running or has begun since `sinceMs`. */
+  /** Starts a round for the copy at `address`, unless one has begun since `sinceMs`, or too many are running. */
   request(address: string, sinceMs: number, login: ServerLogin): void {
-    if (this.#isAsking || (this.#askedAtMs.get(address) ?? -Infinity) >= sinceMs) return
-    this.#isAsking = true
-    void this.#round(address, login).finally(() => (this.#isAsking = false))
+    if (this.#running === ROUNDS_MAX || (this.#askedAtMs.get(address) ?? -Infinity) >= sinceMs) return
+    this.#running++
+    void this.#round(address, login).finally(() => this.#running--)
   }
 
   close(): void {
@@ -64,7 +66,7 @@ export class Receipts {
     )
     const lsns = new Map(results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : [])))
     // Once a poll of the copy shows all these LSNs as applied, the copy counts as having every commit from before `atMs`.
-    destinations.copyAt(copyAddress)?.expect({ atMs, lsns })
+    destinations.copyAt(copyAddress)?.expect({ atMs, lsns, isReading: copyAddress === destinations.reading.address })
   }
 
   /** Returns a database's node name, and an LSN that covers all its commits so far. */

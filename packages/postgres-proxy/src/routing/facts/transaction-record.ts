@@ -58,6 +58,8 @@ export class TransactionRecord {
    * statement.
    */
   isForwarded = false
+  /** The database that the client's current statement leaves, because it is another owner's turn to serve its SKIP LOCKED. */
+  leavesForTurn: string | undefined
   portals: OpenPortals | undefined
   #address: string | undefined
   #found: Map<string, string> | undefined
@@ -100,6 +102,7 @@ export class TransactionRecord {
    */
   noteProgress(): void {
     if (this.isForwarded) this.hops = 0
+    this.leavesForTurn = undefined
   }
 
   /** Notes a statement that the database will run. */
@@ -126,6 +129,10 @@ export class TransactionRecord {
   renewSnapshot(): void {
     this.snapshot = undefined
     this.isSnapshotFinal = true
+  }
+
+  noteTurn(address: string): void {
+    this.leavesForTurn = address
   }
 
   noteForwarded(): void {

@@ -152,11 +152,17 @@ export class Recorder {
     return received.length === 0 && !isSilent ? undefined : { sent, received }
   }
 
-  /** Returns the recording like `read`, but without the reads that need not be repeated, and forgets it. */
+  /** Returns the recording like `read`, but without the reads that need not be repeated. */
+  readShortened(): Recording | undefined {
+    const recording = this.read()
+    return recording && withoutFinishedReads(recording, this.#reads ?? [])
+  }
+
+  /** Returns the recording like `readShortened`, and forgets it. */
   take(): Recording | undefined {
-    const [recording, reads = []] = [this.read(), this.#reads]
+    const recording = this.readShortened()
     this.forget()
-    return recording && withoutFinishedReads(recording, reads)
+    return recording
   }
 
   get #isBlock(): boolean {
