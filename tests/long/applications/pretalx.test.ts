@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { writeFile } from 'node:fs/promises'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { it } from 'vitest'
@@ -24,6 +24,12 @@ PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher", *PASSWORD_H
 VITE_DEV_MODE = True
 STORAGES["staticfiles"] = {"BACKEND": "django.contrib.staticfiles.storage.StaticFilesStorage"}
 `
+
+/** The dry run of a restriction advises these, because pretalx finds its rows without regard to case. */
+const INDEXES = `create unique index on event_event (upper(slug));
+create unique index on submission_submission (upper(code));
+create unique index on event_organiser (upper(slug));
+create unique index on event_teaminvite (upper(token))`
 
 const python = (site: Site, code: string): Promise<string> =>
   site.run('python3', '-c', `import django; django.setup()\nfrom pretalx.person.models import User\n${code}`)
@@ -223,11 +229,13 @@ const pretalx: Tour = {
     )
     return { PYTHONPATH: `${folder}:.`, PYTHONUNBUFFERED: '1' }
   },
-  async configure({ url, port, folder }) {
-    await writeFile(join(folder, 'tour_settings.py'), SETTINGS)
+  configure({ url, port, folder }) {
+    // Another instance may be reading the file.
+    const file = join(folder, 'tour_settings.py')
+    if (!existsSync(file)) writeFileSync(file, SETTINGS)
     return {
       DJANGO_SETTINGS_MODULE: 'tour_settings',
-      PRETALX_DATA_DIR: join(folder, 'data'),
+      PRETALX_DATA_DIR: join(folder, `data-${port}`),
       PRETALX_SITE_URL: `http://127.0.0.1:${port}`,
       PRETALX_DB_TYPE: 'postgresql',
       PRETALX_DB_HOST: url.hostname,
@@ -242,7 +250,9 @@ const pretalx: Tour = {
     // The update check would call pretalx's makers.
     await python(
       site,
-      `from pretalx.common.models.settings import GlobalSettings
+      `from django.db import connection
+from pretalx.common.models.settings import GlobalSettings
+connection.cursor().execute("""${INDEXES}""")
 GlobalSettings().settings.update_check_enabled = False
 User.objects.create_user(email="admin@example.org", name="admin", password="${PASSWORD}", is_administrator=True)`,
     )

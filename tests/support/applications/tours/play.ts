@@ -71,15 +71,19 @@ export async function playInRegions(tour: Tour, { directory }: { directory: bool
   const { path: folder } = stack.use(await tempDir('meridian-tour-'))
   const users = new Map<Tenant, User>()
   say('the lab runs')
-  for (const { user } of seeded) {
+  const starts = seeded.map(async ({ user }) => {
     const site = await startInstance(stack, tour, lab.proxy(REGION_OF[user.tenant]), folder)
     users.set(user.tenant, { ...user, site, browser: user.browser.at(site.port) })
-  }
+  })
+  // No start may go on after a failure, because nobody would stop its process.
+  await Promise.allSettled(starts)
+  await Promise.all(starts)
 
   const counts: string[] = []
   for (const [at, situation] of SITUATIONS.entries()) {
     if (!SITUATIONS.slice(at).some((later) => PLAYED.includes(later))) break
-    await enter(lab, situation, seeded)
+    // A restriction moves the tenant too.
+    if (situation !== 'moved' || PLAYED.includes(situation)) await enter(lab, situation, seeded)
     if (!PLAYED.includes(situation)) continue
     const outcomes: Outcome[] = []
     for (const { user: oracle } of seeded) {
@@ -127,7 +131,7 @@ async function enter(lab: TourLab, situation: Situation, seeded: readonly Seeded
   say(`${args.join(' ')} --dry-run\n${await lab.command([...args, '--dry-run'], 'any')}`)
   await lab.command([...args, '--force'])
   await waitFor('the tenant is served', () => lab.reaches(REGION_OF[tenant], key), { timeoutMs: 120_000 })
-  if (situation !== 'moved') return
+  if (tenant === 'america') return
   const crossed = await lab.crossings('us-east', () => lab.reaches('us-east', key))
   expect(crossed, 'a lock of a European row counts as a crossing').not.toEqual([])
 }
