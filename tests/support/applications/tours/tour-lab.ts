@@ -114,7 +114,7 @@ export class TourLab {
   }
 
   /**
-   * Returns the tables that have a restricted tenant's rows outside its region, although `residency report` does not name them.
+   * Returns the tables that have a restricted tenant's rows outside its region, although `residency report` does not name them as directory tables.
    * A row counts by its tenant column, or in any table by the tenant's secret word.
    */
   async leaks(home: Region, key: string, secret: string): Promise<string[]> {
@@ -132,7 +132,7 @@ export class TourLab {
         ),
       ].map(([name, rows]) => `select ${quoteText(name)} as name where exists (${rows})`)
       for (const { name } of await this.#query<{ name: string }>(region, searches.join(' union ')))
-        if (!new RegExp(`\\b${name}\\b`).test(report)) leaks.push(`${name} in ${region}`)
+        if (!report.includes(`directory: ${name} of `)) leaks.push(`${name} in ${region}`)
     }
     return leaks
   }
