@@ -199,6 +199,8 @@ const steps: readonly Step[] = [
   },
 ]
 
+const CLEAN_UP = ['america: job: clean up', 'europe: job: clean up']
+
 const miniflux: Tour = {
   name: 'miniflux',
   version: VERSION,
@@ -235,7 +237,13 @@ const miniflux: Tour = {
     return String(id)
   },
   steps,
-  failing: {},
+  // Both jobs search the rows of all tenants.
+  failing: {
+    moved: CLEAN_UP,
+    restricted: CLEAN_UP,
+    'both restricted': CLEAN_UP,
+    'cut off': [...CLEAN_UP, 'america: job: refresh the due feeds'],
+  },
 }
 
 it('Miniflux works on plain PostgreSQL', () => playOnPlainPostgres(miniflux), TOUR_MS_MAX)

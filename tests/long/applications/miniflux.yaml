@@ -1,4 +1,4 @@
-# As `meridian postgres inspect --tenant users` writes it.
+# As `meridian postgres inspect --tenant users` writes it, but with the users in the directory, because a login finds them by name.
 keyspace: miniflux
 column: user_id
 tables:
@@ -10,8 +10,9 @@ tables:
   - { name: feed_icons, via: feed_id }
   - feeds
   - integrations
-  - { name: users, column: id }
   - webauthn_credentials
+directory:
+  - { name: users, column: id }
 global:
   - web_sessions
   - icons
