@@ -163,7 +163,11 @@ async function hasPlannedParent(db: Database, table: Sharded, { bareName }: Uniq
   if (table.via?.isPending !== true) return false
   const rule = (await readUniqueRules(db, table)).find(({ name }) => name === bareName)
   // `equalColumns` are those that must be equal for two rows to conflict in the index.
-  return table.via.parents.some(({ key }) => key.columns.every((name) => rule?.equalColumns.includes(name)))
+  // With several parents, the children of a global one can belong to different tenants.
+  const { parents } = table.via
+  return parents
+    .filter(({ parent }) => parents.length === 1 || parent.tenant.notNull)
+    .some(({ key }) => key.columns.every((name) => rule?.equalColumns.includes(name)))
 }
 
 function unprotectedFinding({ tenant }: Sharded, index: UniqueIndex, isExempt: boolean): Finding {

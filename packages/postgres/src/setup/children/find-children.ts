@@ -72,6 +72,7 @@ export async function findTenantTables(
     const keys = keysTo(relations, table, tables)
     const { key, target } = keys.find((each) => each.key.columns.includes(via)) ?? {}
     if (key === undefined || target === undefined) {
+      if (via.includes(',')) return `has no foreign key on "${via}". Write several columns as a list: via: [${via}]`
       const others = keys.flatMap((each) => each.key.columns)
       const advice =
         others.length > 0

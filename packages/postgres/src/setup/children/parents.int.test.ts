@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
@@ -8,7 +10,7 @@ import { readInstallation } from '../../stored/installation.ts'
 import { RECORD_TRIGGER } from '../../stored/mixed/protocol.ts'
 import { COMPILE_CHILDREN } from '../../stored/sql/child-compile-sql.ts'
 import { viaSql } from '../../stored/sql/kind-sql.ts'
-import { startPostgres } from '../../testing/index.ts'
+import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { installedTables } from '../adopt/installed-tables.ts'
 import { check } from '../check/check.ts'
@@ -154,6 +156,9 @@ it('names the parent that the file lacks, and adds it only if no row has to chan
     'warning addresses has 2 global rows that refer to a tenant by bill %s. Every region stores such rows, also where their tenant is ' +
       `not allowed. If they belong to that tenant, write "via: [cart, bill %s]" in the tables file, and run ${command}.`,
   ])
+  expect(await found(await (await server.createDatabase('comma', SHOP)).connect(), fileWith('cart, n'))).toContainEqual(
+    expect.stringContaining('Write several columns as a list: via: [cart, n]'),
+  )
   expect(await found(db, BOTH)).toEqual([expect.stringMatching(/^refused addresses has 2 global rows .* schema kind/)])
   await app.query('delete from notes; delete from addresses where id in (2, 3)')
   expect(await found(db)).toEqual([expect.stringMatching(/^warning addresses a row that refers .* gets no tenant/)])
@@ -176,6 +181,32 @@ it('makes the only parent decide, also if it is global', async () => {
     'begin; set local session_replication_role = replica; update public.notes set t = 1 where id = 1; commit',
   )
   expect(await found(db)).toContainEqual(expect.stringMatching(/^warning notes has 1 row with a tenant, whose parent/))
+})
+
+it('keeps the parents and the directory in a dump, which gives the columns other numbers', async () => {
+  const database = await server.createDatabase(
+    'dumped',
+    `${SHOP.replace('addresses (id int primary key,', 'addresses (gone int, id int primary key,').replace('create table notes', 'alter table addresses drop gone; create table notes')};
+     create table seats (gone int, t bigint, id int primary key); alter table seats drop gone`,
+  )
+  const seats = { schema: 'public', name: 'seats' }
+  const tables = { ...BOTH, global: [seats], directory: [{ ...seats, column: 't' }] }
+  await install(await database.connect(), tables, OPTIONS)
+  const restored = await server.createDatabase('restored')
+  const run = (program: string, name: string, input?: Buffer): Buffer =>
+    execFileSync(join(server.programs.bin, program), [`postgres://postgres@127.0.0.1:${server.port}/${name}`], {
+      env: { PGPASSWORD: TEST_PASSWORD },
+      input,
+      maxBuffer: Infinity,
+    })
+  run('psql', 'restored', run('pg_dump', 'dumped'))
+  const [db, app] = [await restored.connect(), await restored.session()]
+  await app.query('insert into addresses values (5, 1, null), (6, null, 2)')
+  expect(await tenantsOf(db, 'addresses')).toBe('1:1 2:2 3:3000000000 4: 5:1 6:2')
+  await db.query(REFRESH_REFERENCES)
+  const installed = await installedTables(db)
+  expect(installed.directory).toEqual(tables.directory)
+  expect(installed.tables).toEqual(expect.arrayContaining([...tables.tables]))
 })
 
 it.each([

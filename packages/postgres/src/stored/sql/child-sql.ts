@@ -3,8 +3,6 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import { childCompileSql, COMPILED_MARK, FOLLOW_OPTIONS } from './child-compile-sql.ts'
 import { hasSeveralParentsSql, recordedColumn } from './kind-sql.ts'
 
-export { recordedColumn }
-
 // Meridian routes and replicates rows by a tenant column. A child table, such as `order_items`, belongs to a tenant only
 // through a foreign key column (`via`) to its parent, such as `orders`. `install` adds the tenant column to it, and these
 // triggers keep that column equal to the parent's. Otherwise an order could move to another region without its items.
