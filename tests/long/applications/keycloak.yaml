@@ -1,0 +1,126 @@
+# As meridian postgres inspect writes it, with the tenant realm.
+keyspace: keycloak
+column: realm_id
+tables:
+  - admin_event_entity
+  - authentication_flow
+  - authenticator_config
+  - broker_link
+  - client
+  - { name: client_attributes, via: client_id }
+  - client_initial_access
+  - { name: client_node_registrations, via: client_id }
+  - client_scope
+  - { name: client_scope_attributes, via: scope_id }
+  - { name: client_scope_role_mapping, via: scope_id }
+  - component
+  - { name: component_config, via: component_id }
+  - { name: composite_role, via: [composite, child_role] }
+  - { name: credential, via: user_id }
+  - default_client_scope
+  - event_entity
+  - fed_user_attribute
+  - fed_user_consent
+  - fed_user_credential
+  - fed_user_group_membership
+  - fed_user_required_action
+  - fed_user_role_mapping
+  - federated_identity
+  - federated_user
+  - { name: group_attribute, via: group_id }
+  - { name: group_role_mapping, via: group_id }
+  - identity_provider
+  - { name: identity_provider_config, via: identity_provider_id }
+  - identity_provider_mapper
+  - { name: idp_mapper_config, via: idp_mapper_id }
+  - keycloak_group
+  - keycloak_role
+  - offline_user_session
+  - org
+  - { name: protocol_mapper, via: [client_scope_id, client_id] }
+  - { name: protocol_mapper_config, via: protocol_mapper_id }
+  - realm_attribute
+  - realm_default_groups
+  - realm_enabled_event_types
+  - realm_events_listeners
+  - realm_localizations
+  - realm_required_credential
+  - realm_smtp_config
+  - realm_supported_locales
+  - { name: redirect_uris, via: client_id }
+  - required_action_provider
+  - { name: role_attribute, via: role_id }
+  - { name: scope_mapping, via: client_id }
+  - { name: user_attribute, via: user_id }
+  - { name: user_consent, via: user_id }
+  - { name: user_consent_client_scope, via: user_consent_id }
+  - user_entity
+  - { name: user_federation_config, via: user_federation_provider_id }
+  - user_federation_mapper
+  - { name: user_federation_mapper_config, via: user_federation_mapper_id }
+  - user_federation_provider
+  - { name: user_group_membership, via: user_id }
+  - { name: user_required_action, via: user_id }
+  - { name: user_role_mapping, via: user_id }
+  - { name: web_origins, via: client_id }
+# As the advice names them, without the tables of content: roles, memberships of groups and identities of users.
+directory:
+  - authentication_execution
+  - { name: realm, column: id }
+global:
+  - client_auth_flow_bindings
+  - client_scope_client
+  - fed_user_consent_cl_scope
+  - offline_client_session
+  - org_domain
+  - workflow_state
+  - associated_policy
+  - authenticator_config_entry
+  - jgroups_ping
+  - migration_model
+  - policy_config
+  - required_action_config
+  - resource_attribute
+  - resource_policy
+  - resource_scope
+  - resource_server
+  - resource_server_perm_ticket
+  - resource_server_policy
+  - resource_server_resource
+  - resource_server_scope
+  - resource_uris
+  - revoked_token
+  - scope_policy
+  - server_config
+shared:
+  - databasechangelog
+  - databasechangeloglock
+claims:
+  exempt:
+    - constr_component_config_pk
+    - constr_component_pk
+    - constraint_7
+    - constraint_a
+    - constraint_auth_exec_pk
+    - constraint_auth_flow_pk
+    - constraint_auth_pk
+    - constraint_f
+    - constraint_fb
+    - constraint_pcm
+    - constraint_req_act_prv_pk
+    - constraint_user_attribute_pk
+    - pk_cli_template
+    - cnstr_client_init_acc_pk
+    - constr_fed_user_attr_pk
+    - constr_fed_user_consent_pk
+    - constr_fed_user_cred_pk
+    - constraint_2b
+    - constraint_4
+    - constraint_5c
+    - constraint_admin_event_entity
+    - constraint_fedmapperpm
+    - constraint_grntcsnt_pm
+    - constraint_group
+    - constraint_group_attribute_pk
+    - constraint_idpm
+    - constraint_role_attribute_pk
