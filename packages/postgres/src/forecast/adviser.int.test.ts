@@ -4,6 +4,7 @@ import { Analyzer } from '../statements/analyzer.ts'
 import { UNLISTED_CATALOG_SQL } from '../statements/catalog-sql.ts'
 import { parseCatalog } from '../statements/catalog.ts'
 import { startPostgres } from '../testing/postgres-server.ts'
+import type { Remedy } from './remedies.ts'
 import { SeenStatements } from './seen.ts'
 
 const SCHEMA = `
@@ -13,7 +14,7 @@ const SCHEMA = `
   create table teams (id bigserial primary key, org_id bigint not null references orgs, name text);
   create table "Team keys" (team_id bigint not null references teams, org_id bigint not null, token text);
   create table posts (id bigserial primary key, org_id bigint not null references orgs, parent_id bigint, title text, body text);
-  create table comments (org_id bigint not null, post_id bigint, about bigint, body text);
+  create table comments (org_id bigint not null, post_id bigint, first_post_id bigint, about bigint, body text);
   create table files (org_id bigint not null, post_id bigint, post_type text);
   create table pins (org_id bigint, post_id bigint references posts, user_id bigint);
   create table login_client (id text primary key, org_id bigint not null);
@@ -31,8 +32,13 @@ const LISTED = [
 const FORWARDED = { outcome: 'forwarded', reason: 'needs-complete-copy', why: '' } as const
 
 let server, admin, json: string
-async function catalogWith(directory: readonly string[] = []): Promise<string> {
-  const listed = LISTED.map((each) => (directory.includes(each.name) ? { ...each, column: '' } : each))
+async function catalogWith(remedies: readonly Remedy[] = []): Promise<string> {
+  const directory = remedies.flatMap(({ tables }) => tables.map(({ name }) => name))
+  const listed = LISTED.map((each) =>
+    directory.includes(each.name)
+      ? { ...each, column: '' }
+      : { ...each, ...remedies.find(({ child }) => child?.name === each.name)?.child },
+  )
   return JSON.stringify({ ...JSON.parse((await value<string>(admin, UNLISTED_CATALOG_SQL)) ?? ''), listed })
 }
 beforeAll(async () => {
@@ -66,6 +72,8 @@ it.each([
   ['delete from posts where org_id in (select org_id from members where user_id = 7)', ['directory members']],
   ['select from comments where post_id = 7', ['foreign-key comments.post_id to posts']],
   [`delete from consents where client_id = 'c1'`, ['foreign-key consents.client_id to login_client']],
+  ['select from pins where post_id = 7', ['parent pins.post_id to posts']],
+  ['select from comments where first_post_id = 7', ['foreign-key comments.first_post_id to posts']],
   ['select from posts where parent_id = 7 for update', ['foreign-key posts.parent_id to posts']],
   ['select from comments c join posts p on p.id = c.about where p.org_id = 1', ['foreign-key comments.about to posts']],
   [`select from orgs where upper(slug) = upper('a')`, ['index']],
@@ -83,7 +91,7 @@ it.each([
 
   await admin.query('begin')
   for (const remedy of remedies) if (remedy.sql !== '') await admin.query(remedy.sql)
-  seen.useCatalog(await catalogWith(remedies.flatMap(({ tables }) => tables.map(({ name }) => name))))
+  seen.useCatalog(await catalogWith(remedies))
   await admin.query('rollback')
   await seen.advise()
   const calls = ['tenant-condition', 'none'].includes(remedies[0].kind) ? 1 : 0

@@ -11,7 +11,7 @@ import { Analyzer } from '../statements/analyzer.ts'
 import type { StoredCatalog } from '../statements/catalog-sql.ts'
 import { parseCatalog } from '../statements/catalog.ts'
 import type { Catalog, Table } from '../statements/catalog.ts'
-import { addKeySql, missingIndexes, suggestedKeys } from './missing-keys.ts'
+import { addKeySql, missingIndexes, possibleParents, suggestedKeys } from './missing-keys.ts'
 import type { MissingKey } from './missing-keys.ts'
 import { mayProbesNarrow } from './narrowing.ts'
 import { remedy } from './remedies.ts'
@@ -99,14 +99,22 @@ export class Adviser {
       const changed = onlyReads ? analysis : await this.#analyzeWith(analysis.shape, { directory: [table], keys: [] })
       if (changed !== undefined && (onlyReads || !usesHome(changed))) readOnly.push(table)
     }
-    let changes: Changes = { directory: readOnly, keys: suggestedKeys(analysis, this.#catalog, tables, words) }
+    const keys = [
+      ...suggestedKeys(analysis, this.#catalog, tables, words),
+      ...possibleParents(this.#catalog, tables, words),
+    ]
+    let changes: Changes = { directory: readOnly, keys }
     if (!(await helps(changes))) return [condition]
 
     // Take back each change that the statement can do without, beginning with the tables that would expose the most columns.
     const exposed = (table: Table): number => this.#withChildren([table]).flatMap(columnsOf).length
-    for (const table of readOnly.toSorted((a, b) => exposed(b) - exposed(a))) {
-      const fewer = { ...changes, directory: changes.directory.filter((each) => each !== table) }
-      if (await helps(fewer)) changes = fewer
+    // A key to a table helps only once that table has left the directory, so this is repeated.
+    for (let before = Infinity; changes.directory.length < before;) {
+      before = changes.directory.length
+      for (const table of changes.directory.toSorted((a, b) => exposed(b) - exposed(a))) {
+        const fewer = { ...changes, directory: changes.directory.filter((each) => each !== table) }
+        if (await helps(fewer)) changes = fewer
+      }
     }
     for (const key of changes.keys) {
       const fewer = { ...changes, keys: changes.keys.filter((each) => each !== key) }
@@ -148,12 +156,17 @@ export class Adviser {
     await this.#pause()
     // To the analyzer, a directory table is a global table.
     const global = new Set(this.#withChildren(directory).map(({ stored }) => quoteTable(stored)))
-    const listed = this.#stored.listed.map((each) =>
-      global.has(quoteTable(each)) ? { schema: each.schema, name: each.name, column: NO_TENANT } : each,
-    )
+    const listed = this.#stored.listed.map((each) => {
+      if (global.has(quoteTable(each))) return { schema: each.schema, name: each.name, column: NO_TENANT }
+      const parents = keys.filter(
+        ({ table, isDeclared }) => isDeclared && quoteTable(table.stored) === quoteTable(each),
+      )
+      const via = [...(parents[0]?.table.via ?? []), ...parents.map(({ column }) => column)]
+      return parents.length === 0 ? each : { ...each, via }
+    })
     const relations = this.#stored.relations.map((relation) => {
       const added = keys
-        .filter(({ table }) => table.stored.id === relation.id)
+        .filter(({ table, isDeclared }) => !isDeclared && table.stored.id === relation.id)
         .map(({ column, target, targetColumn }) => ({
           columns: [column],
           target: target.stored.id,
@@ -170,13 +183,15 @@ export class Adviser {
 
 const columnsOf = ({ columns }: Table): string[] => [...columns.keys()]
 
-const keyRemedy = (key: MissingKey): Remedy =>
-  remedy(
-    'foreign-key',
-    `Add a foreign key from ${key.table.label}.${key.column} to ${key.target.label}, ` +
-      'if that column always refers to an existing row of the same tenant.',
-    { sql: addKeySql(key) },
-  )
+function keyRemedy(key: MissingKey): Remedy {
+  const { table, column, target } = key
+  if (key.isDeclared !== true) {
+    const text = `Add a foreign key from ${table.label}.${column} to ${target.label}, if that column always refers to an existing row of the same tenant.`
+    return remedy('foreign-key', text, { sql: addKeySql(key) })
+  }
+  const text = `Declare the key from ${table.label}.${column} to ${target.label} as a parent, if it always refers to a row of the same tenant.`
+  return remedy('parent', text, { child: { name: table.label, via: [...table.via, column] } })
+}
 
 const directoryRemedy = (tables: readonly Table[]): Remedy =>
   remedy(

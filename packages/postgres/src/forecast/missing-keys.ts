@@ -13,6 +13,8 @@ export interface MissingKey {
   readonly column: string
   readonly target: Table
   readonly targetColumn: string
+  /** The key exists, but is not one of its table's parents. */
+  readonly isDeclared?: boolean
 }
 
 /** These columns refer to another row of their own table. */
@@ -90,7 +92,13 @@ function targetByName(table: Table, column: string, catalog: Catalog): Table | u
   if (OF_OWN_TABLE.has(column)) return table
   const stem = /^(.+)(?:_id|Id)$/.exec(column)?.[1]
   if (stem === undefined) return undefined
-  const names = [stem, `${stem}s`, `${stem}es`, stem.replace(/y$/, 'ies')]
+  // The name may begin with the role of the row, as `default_category_id` does.
+  const names = [stem, stem.replace(/^[^_]+_/, '')].flatMap((each) => [
+    each,
+    `${each}s`,
+    `${each}es`,
+    each.replace(/y$/, 'ies'),
+  ])
   const named = names.map((name) => tableOf(catalog, { schema: table.stored.schema, name })).find(Boolean)
   if (named !== undefined) return named
   const all = [...catalog.tables.values()].flat()
@@ -111,6 +119,25 @@ function isPossible({ table, column, target, targetColumn }: MissingKey): boolea
     !isPolymorphic &&
     table.columns.get(column)?.type === target.columns.get(targetColumn)?.type &&
     !table.stored.foreignKeys.some(({ columns }) => columns.includes(column))
+  )
+}
+
+/**
+ * Returns the foreign keys that a statement mentions, and that do not confine it because a tenant column is nullable. They
+ * would if they were parents of their table (`via`).
+ */
+export function possibleParents(catalog: Catalog, tables: readonly Table[], words: ReadonlySet<string>): MissingKey[] {
+  const all = [...catalog.tables.values()].flat()
+  return tables.flatMap((table) =>
+    table.stored.foreignKeys.flatMap(
+      ({ columns: [column = '', other], target: id, targetColumns: [targetColumn = ''] }) => {
+        if (other !== undefined || !words.has(column) || column === table.tenant) return []
+        if (table.via.includes(column) || table.parents.has(column)) return []
+        const target = all.find(({ stored }) => stored.id === id)
+        const isParent = target?.kind === 'tenant' && target !== table && targetColumn !== target.tenant
+        return isParent ? { table, column, target, targetColumn, isDeclared: true } : []
+      },
+    ),
   )
 }
 

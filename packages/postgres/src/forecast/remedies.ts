@@ -7,16 +7,22 @@ import type { StatementAnalysis } from '../statements/analysis.ts'
 
 /** A remedy has names of the schema, and no values, so it may leave its region. */
 export interface Remedy {
-  readonly kind: 'directory' | 'foreign-key' | 'index' | 'tenant-condition' | 'none' | 'other'
+  readonly kind: 'directory' | 'foreign-key' | 'parent' | 'index' | 'tenant-condition' | 'none' | 'other'
   /** Whole sentences. */
   readonly text: string
   /** The tables to make directory tables, with the columns that every region would then store. */
   readonly tables: { readonly name: string; readonly columns: string[] }[]
   /** The statement that adds the key or the index. */
   readonly sql: string
+  /** The table that should get another parent, and all its `via` columns then. */
+  readonly child?: { readonly name: string; readonly via: string[] }
 }
 
-export const remedy = (kind: Remedy['kind'], text: string, more?: Partial<Pick<Remedy, 'tables' | 'sql'>>): Remedy => ({
+export const remedy = (
+  kind: Remedy['kind'],
+  text: string,
+  more?: Partial<Pick<Remedy, 'tables' | 'sql' | 'child'>>,
+): Remedy => ({
   kind,
   text,
   tables: [],
@@ -57,6 +63,7 @@ const OTHERS: Readonly<Record<string, string>> = {
   'owner-must-run': AT_OWNER,
   'no-local-copy': AT_OWNER,
   'late-local-copy': 'See meridian status for the lag of the copy, or allow older rows with meridian.max_age.',
+  'takes-turn': 'Run a worker in each region, so that it finds its work there.',
   'writes-global-rows': AT_HOME,
   'locks-global-rows': AT_HOME,
   'needs-home': AT_HOME,

@@ -12,28 +12,47 @@ interface Advised {
 
 const shellWord = (word: string): string => (/^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)
 
-function commandOf({ tables, sql }: Remedy, keyspace: KeyspaceName): string {
-  const names = tables.map(({ name }) => name)
-  const words =
-    names.length > 0 ? ['kind', keyspace, ...names, '--to', 'directory'] : ['run', keyspace, '--', 'psql', '-c', sql]
-  return names.length === 0 && sql === '' ? '' : ['meridian', 'schema', ...words].map(shellWord).join(' ')
+function wordsOf({ tables, sql, child }: Remedy, keyspace: KeyspaceName): string[] | undefined {
+  if (tables.length > 0) return ['kind', keyspace, ...tables.map(({ name }) => name), '--to', 'directory']
+  if (child !== undefined)
+    return ['kind', keyspace, child.name, '--to', 'tenant', ...child.via.flatMap((column) => ['--via', column])]
+  return sql === '' ? undefined : ['run', keyspace, '--', 'psql', '-c', sql]
+}
+
+function withCommand(remedy: Remedy, keyspace: KeyspaceName): Remedy {
+  const words = wordsOf(remedy, keyspace)
+  return { ...remedy, command: words === undefined ? '' : ['meridian', 'schema', ...words].map(shellWord).join(' ') }
 }
 
 export const withCommands = <Statement extends Advised>(statement: Statement, keyspace: KeyspaceName): Statement => ({
   ...statement,
-  remedies: statement.remedies.map((remedy) => ({ ...remedy, command: commandOf(remedy, keyspace) })),
+  remedies: statement.remedies.map((remedy) => withCommand(remedy, keyspace)),
 })
 
+/** A command replaces all parents of its table, so the remedies for one child table must become one. */
+function merged(remedies: readonly Remedy[], keyspace: KeyspaceName): Remedy | undefined {
+  const [first] = remedies
+  if (first?.child === undefined) return first
+  const via = [...new Set(remedies.flatMap(({ child }) => child?.via ?? []))]
+  const text = [...new Set(remedies.map((each) => each.text))].join(' ')
+  return withCommand({ ...first, text, child: { ...first.child, via } }, keyspace)
+}
+
 /** Keys come first, because they let no row leave its region. Directory tables follow, by the calls that each table saves. */
-export function adviceFor(statements: readonly Advised[]): SchemaAdvice[] {
+export function adviceFor(statements: readonly Advised[], keyspace: KeyspaceName): SchemaAdvice[] {
   const changes = statements.flatMap(({ text, calls, remedies }) =>
     remedies.filter(({ command }) => command !== '').map((remedy) => ({ text, calls, remedy })),
   )
-  const advice = [...Map.groupBy(changes, ({ remedy }) => remedy.command).values()].map((alike) => ({
-    remedy: alike[0]?.remedy,
-    statements: new Set(alike.map(({ text }) => text)).size,
-    calls: alike.reduce((sum, { calls }) => sum + calls, 0),
-  }))
+  const advice = [...Map.groupBy(changes, ({ remedy }) => remedy.child?.name ?? remedy.command).values()].map(
+    (alike) => ({
+      remedy: merged(
+        alike.map(({ remedy }) => remedy),
+        keyspace,
+      ),
+      statements: new Set(alike.map(({ text }) => text)).size,
+      calls: alike.reduce((sum, { calls }) => sum + calls, 0),
+    }),
+  )
   const tablesOf = ({ remedy }: SchemaAdvice): number => remedy?.tables.length ?? 0
   const gainOf = (each: SchemaAdvice): number => each.calls / Math.max(1, tablesOf(each))
   return advice.toSorted((a, b) => Math.sign(tablesOf(a)) - Math.sign(tablesOf(b)) || gainOf(b) - gainOf(a))

@@ -94,7 +94,7 @@ export async function brokenBy(
     `${broken.length + risky.length + ofMixed.length + unknown.length === 0 ? 'No recorded statement would be refused, but the' : 'The'} proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. ` +
     'To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run'
   const harmless = [...risky, ...forwarded].filter((each) => !needsRemedy(each))
-  const advice = adviceFor([...broken, ...risky, ...forwarded])
+  const advice = adviceFor([...broken, ...risky, ...forwarded], keyspace)
   return {
     advice,
     riskyStatements: risky.slice(0, LISTED_MAX),

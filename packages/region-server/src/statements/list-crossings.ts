@@ -33,5 +33,9 @@ export async function listCrossings(
   }
   await Promise.all([...server.globalView.regions.keys()].map(ask))
   statements.sort((a, b) => b.totalMs - a.totalMs || b.calls - a.calls || a.text.localeCompare(b.text))
-  return { statements: statements.slice(0, LISTED_MAX), advice: adviceFor(statements), unknown: unknown.toSorted() }
+  return {
+    statements: statements.slice(0, LISTED_MAX),
+    advice: adviceFor(statements, keyspace),
+    unknown: unknown.toSorted(),
+  }
 }

@@ -245,7 +245,7 @@ export interface Crossing {
 }
 
 export interface Remedy {
-  /** "directory", "foreign-key", "index", "tenant-condition" or "other". "none": a region's own tenants need no change. */
+  /** "directory", "foreign-key", "parent", "index", "tenant-condition" or "other". "none": a region's own tenants need no change. */
   kind: string;
   text: string;
   /** The tables to make directory tables. */
@@ -254,6 +254,14 @@ export interface Remedy {
   sql: string;
   /** The line for a shell that makes the change. Empty if the remedy is no change of the schema. */
   command: string;
+  /** The table that should get another parent. */
+  child?: ChildTable | undefined;
+}
+
+export interface ChildTable {
+  name: string;
+  /** The columns of all its parents, with the new one. */
+  via: string[];
 }
 
 export interface ExposedTable {
@@ -2278,7 +2286,7 @@ export const Crossing: MessageFns<Crossing> = {
 };
 
 function createBaseRemedy(): Remedy {
-  return { kind: "", text: "", tables: [], sql: "", command: "" };
+  return { kind: "", text: "", tables: [], sql: "", command: "", child: undefined };
 }
 
 export const Remedy: MessageFns<Remedy> = {
@@ -2297,6 +2305,9 @@ export const Remedy: MessageFns<Remedy> = {
     }
     if (message.command !== "") {
       writer.uint32(42).string(message.command);
+    }
+    if (message.child !== undefined) {
+      ChildTable.encode(message.child, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -2352,6 +2363,71 @@ export const Remedy: MessageFns<Remedy> = {
             }
 
             message.command = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.child = ChildTable.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChildTable(): ChildTable {
+  return { name: "", via: [] };
+}
+
+export const ChildTable: MessageFns<ChildTable> = {
+  encode(message: ChildTable, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    for (const v of message.via) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChildTable {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChildTable();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.via.push(reader.string());
             continue;
           }
         }
