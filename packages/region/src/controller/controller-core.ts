@@ -24,6 +24,7 @@ import type {
 } from '@meridian/topology'
 import { BRAKE_OFF, braked } from '../node-leases/brake.ts'
 import type { Brake } from '../node-leases/brake.ts'
+import { isInGrace } from '../node-leases/recovery.ts'
 import { diesEarly, LeaseUse } from '../node-leases/early-death.ts'
 import type { LostLife } from '../node-leases/early-death.ts'
 import { NodeWatches } from '../node-leases/node-liveness.ts'
@@ -214,10 +215,13 @@ function observed(
   watches.observe(world.nodes, renewals, nowMs, restart)
   const seen = advanced({ ...before, nodeWaitMs, provenMs: nowMs, raftTerm }, world, nowMs)
 
-  const late = watches.overdue(nowMs, nodeWaitMs).flatMap((id) => nodes.get(id) ?? [])
+  const silentFor = (ms: number): NodeRecord[] => watches.overdue(nowMs, ms).flatMap((id) => nodes.get(id) ?? [])
+  const late = silentFor(nodeWaitMs)
   const [brake, silent] = braked(before.brake, {
     nowMs,
     silent: late,
+    // A node renews three times in a lease, so after half of one it has missed a renewal.
+    missing: late.length === 0 && before.brake.recovery === undefined ? [] : silentFor(nodeWaitMs / 2),
     up: late.length === 0 ? [] : world.nodes.filter(({ status }) => status === 'up'),
     waitMs: nodeWaitMs,
     slowStartEveryMs: timing.slowStartEveryMs,
@@ -225,7 +229,7 @@ function observed(
   })
   // While `past` is set, leases of earlier controllers may run.
   const early =
-    silent.length > 0 || seen.past !== undefined
+    silent.length > 0 || seen.past !== undefined || isInGrace(brake.recovery, nowMs)
       ? []
       : diesEarly({
           lost: event.lost ?? [],

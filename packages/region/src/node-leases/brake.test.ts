@@ -11,7 +11,7 @@ const nodes = (count: number, zone = 'z') =>
   Array.from({ length: count }, (_, index) => ({ nodeId: nodeId(`n${index}`), zone: zoneId(zone) }))
 /** In a region of one zone. */
 const look = (before: Brake, nowMs: number, silent: number, up: number) =>
-  braked(before, { nowMs, silent: nodes(silent), up: nodes(up), ...TIMES, most: 100 })
+  braked(before, { nowMs, silent: nodes(silent), missing: nodes(silent), up: nodes(up), ...TIMES, most: 100 })
 
 describe('the brake', () => {
   it.each([
@@ -66,11 +66,55 @@ describe('the brake', () => {
     expect(brake.on).toBeUndefined()
   })
 
-  it('turns off when the silent nodes come back', () => {
+  it('turns off when the silent nodes come back, and gives the last one ten seconds more', () => {
     const [on] = look(BRAKE_OFF, 0, 6, 10)
     expect(on.on).toBeDefined()
     expect(look(on, 500, 0, 10)[0].on).toBeUndefined()
-    expect(look(on, 500, 1, 10)).toMatchObject([{ on: undefined }, ['n0']])
+    const [waiting, none] = look(on, 500, 1, 10)
+    expect([waiting.on?.nextMs, none, look(waiting, 10_499, 1, 10)[1]]).toEqual([10_500, [], []])
+    expect(look(waiting, 10_500, 1, 10)).toMatchObject([{ on: undefined }, ['n0']])
+  })
+
+  it('lets nodes that keep coming and going delay a verdict by a minute at most', () => {
+    let [brake] = look(BRAKE_OFF, 0, 6, 10)
+    const fell: number[] = []
+    for (let nowMs = 1000; nowMs <= 130_000; nowMs += 1000) {
+      const [next, given] = look(brake, nowMs, nowMs % 2000 === 0 ? 6 : 4, 10)
+      brake = next
+      if (given.length > 0) fell.push(nowMs)
+    }
+    expect(fell).toEqual([61_000, 123_000])
+  })
+
+  it('declares no live node dead when a partition of up to 12 s heals, and a dead one within 15 s after the last return', () => {
+    const story = fc.record({
+      total: fc.constantFrom(10, 30, 300),
+      cutMs: fc.integer({ min: 4000, max: 12_000 }),
+      seed: fc.integer(),
+    })
+    fc.assert(
+      fc.property(story, ({ total, cutMs, seed }) => {
+        const random = fc.sample(fc.noBias(fc.nat(1000)), { seed, numRuns: 2 * total }).map((n) => n / 1000)
+        const up = nodes(total).map((node, at) => ({
+          ...node,
+          zone: zoneId('abc'[at % 3]),
+          renewedMs: -2400 * random[at],
+          // The first node is dead, and the second returns first.
+          backMs:
+            at === 0 ? Infinity : at >= total / 2 ? -Infinity : cutMs + (at === 1 ? 0 : 5000 * random[total + at]),
+        }))
+        let brake = BRAKE_OFF
+        const dead: string[] = []
+        for (let nowMs = 0; nowMs <= cutMs + 20_000 && dead.length === 0; nowMs += 500) {
+          const silentFor = (ms: number) => up.filter((node) => nowMs < node.backMs && nowMs - node.renewedMs >= ms)
+          const sight = { nowMs, silent: silentFor(WAIT_MS), missing: silentFor(WAIT_MS / 2), up, ...TIMES, most: 32 }
+          const [next, given] = braked(brake, sight)
+          brake = next
+          dead.push(...given)
+        }
+        expect(dead).toEqual(['n0'])
+      }),
+    )
   })
 
   /** `silent/up` per zone, how many nodes may be declared dead at once, and whether the brake is on. */
@@ -86,7 +130,14 @@ describe('the brake', () => {
   ])('counts the loss of a whole zone as one failure: %s', (text, count, on) => {
     const zones = text.split(' ').map((zone) => zone.split('/').map(Number))
     const of = (column: number) => zones.flatMap((zone, index) => nodes(zone[column] ?? 0, `z${index}`))
-    const [brake, given] = braked(BRAKE_OFF, { nowMs: 0, silent: of(0), up: of(1), ...TIMES, most: 1000 })
+    const [brake, given] = braked(BRAKE_OFF, {
+      nowMs: 0,
+      silent: of(0),
+      missing: of(0),
+      up: of(1),
+      ...TIMES,
+      most: 1000,
+    })
     expect([given.length, brake.on !== undefined]).toEqual([count, on])
   })
 
@@ -97,7 +148,7 @@ describe('the brake', () => {
       const silent = Math.min(370, nowMs / 5) - fallen
       const up = [...nodes(370 - fallen, 'a'), ...nodes(370, 'b'), ...nodes(370, 'c')]
       const sight = { nowMs, silent: nodes(Math.max(0, silent), 'a'), up, ...TIMES, most: 32 }
-      const [next, given] = braked(brake, sight)
+      const [next, given] = braked(brake, { ...sight, missing: sight.silent })
       brake = next
       fallen += given.length
     }

@@ -1,5 +1,7 @@
 import { isPartition } from '@meridian/topology'
 import type { NodeId, ZoneId } from '@meridian/topology'
+import { isInGrace, noteReturns } from './recovery.ts'
+import type { Recovery } from './recovery.ts'
 
 /**
  * The brake on mass failover: it prevents that many nodes are declared dead at once (safety 4.9). If many nodes fall
@@ -11,6 +13,8 @@ export interface Brake {
   readonly on: { readonly sinceMs: number; readonly nextMs: number } | undefined
   /** Nodes that were declared dead within the last W_N, oldest first. */
   readonly fallen: readonly { readonly atMs: number; readonly zone: ZoneId }[]
+  /** Set while the brake is on, and during the grace period after it. */
+  readonly recovery?: Recovery
 }
 
 export const BRAKE_OFF: Brake = { on: undefined, fallen: [] }
@@ -24,37 +28,53 @@ export interface BrakeSight {
   readonly nowMs: number
   /** Silent for W_N, longest silence first. */
   readonly silent: readonly ZonedNode[]
+  /**
+   * The nodes that have missed a renewal, including the silent ones. Nodes that are cut off together become silent one after
+   * another, because each renewed at another time. Only this list shows the size of the fault when the first of them does.
+   */
+  readonly missing: readonly ZonedNode[]
   /** Nodes that are not declared dead, including the silent ones. */
   readonly up: readonly ZonedNode[]
   readonly waitMs: number
-  /** While the brake is on, one node may be declared dead per this time, ms. */
+  /** While the brake is on, one node may be declared dead per this time, ms. It is also the length of a grace period. */
   readonly slowStartEveryMs: number
   /** How many nodes can be declared dead at once. */
   readonly most: number
 }
 
 /**
- * The new state of the brake, and the nodes that may be declared dead now. "Lost" means silent, or declared dead within
+ * The new state of the brake, and the nodes that may be declared dead now. "Lost" means missing, or declared dead within
  * the last W_N.
  *
+ * - While missing nodes are returning, none is declared dead: see `recovery.ts`.
  * - If half of all nodes are lost, this is a partition, and the brake is on for all of them.
  * - Otherwise the nodes of a lost zone are declared dead.
  * - For the other nodes, the brake is on while at least three of them and more than a tenth are lost.
  */
 export function braked(before: Brake, sight: BrakeSight): readonly [Brake, readonly NodeId[]] {
-  const { nowMs, silent, up, waitMs, slowStartEveryMs, most } = sight
+  const { nowMs, silent, missing, up, waitMs, slowStartEveryMs, most } = sight
   const fallen = before.fallen.filter(({ atMs }) => nowMs - atMs < waitMs)
+  const recovery = before.recovery && noteReturns(before.recovery, missing.length, nowMs, slowStartEveryMs)
+  if (recovery?.grace !== undefined && isInGrace(recovery, nowMs)) {
+    const on = { sinceMs: before.on?.sinceMs ?? nowMs, nextMs: recovery.grace.untilMs }
+    return [{ on: silent.length === 0 ? undefined : on, fallen, recovery }, []]
+  }
   if (silent.length === 0) return [{ on: undefined, fallen }, []]
-  const zones = isPartition(silent.length + fallen.length, up.length + fallen.length)
+  // A zone counts as lost only by its silent nodes. By then, a partition that reaches beyond the zone has shown its whole size.
+  const zones = isPartition(missing.length + fallen.length, up.length + fallen.length)
     ? new Set<ZoneId>()
     : lostZones([...silent, ...fallen], [...up, ...fallen])
   const outside = <T extends { readonly zone: ZoneId }>(nodes: readonly T[]): readonly T[] =>
     zones.size === 0 ? nodes : nodes.filter(({ zone }) => !zones.has(zone))
-  const lost = outside(silent).length + outside(fallen).length
+  const lost = outside(missing).length + outside(fallen).length
   const excessive = isExcessive(lost, outside(up).length + outside(fallen).length)
   const free = (excessive ? silent.filter(({ zone }) => zones.has(zone)) : silent).slice(0, most)
   const giveUp = (nodes: readonly ZonedNode[], on: Brake['on']): readonly [Brake, readonly NodeId[]] => [
-    { on, fallen: [...fallen, ...nodes.map(({ zone }) => ({ atMs: nowMs, zone }))] },
+    {
+      on,
+      fallen: [...fallen, ...nodes.map(({ zone }) => ({ atMs: nowMs, zone }))],
+      ...(on && { recovery: recovery && nodes.length === 0 ? recovery : { missing: missing.length - nodes.length } }),
+    },
     nodes.map(({ nodeId }) => nodeId),
   ]
   if (!excessive) return giveUp(free, undefined)
