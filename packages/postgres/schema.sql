@@ -299,6 +299,32 @@ begin
   perform meridian.durable(), pg_notify('meridian_copies', '');
 end $$;
 
+CREATE FUNCTION meridian.ask_for_parent(root regclass, key_name name, key jsonb) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+declare
+  ticket integer := nextval('meridian.check_tickets');
+  packet record;
+  received bytea := '';
+  answer jsonb;
+begin
+  perform pg_advisory_xact_lock(1296388721, ticket);
+  if meridian.send_packets(ticket, false, 'parent ' || jsonb_build_object('table', root::text, 'name', key_name, 'key', key)::text) then
+    loop
+      select * into packet from meridian.take_packet(ticket, 30000);
+      received := received || packet.data;
+      exit when packet.is_last is not false;
+    end loop;
+    answer := convert_from(received, 'UTF8')::jsonb;
+  end if;
+  if answer is null or answer ? 'reason' then
+    raise exception using errcode = '57P03', constraint = key_name, hint = 'Run the transaction again later. See: meridian status',
+      message = format('meridian: the row to which %s refers by %I may be in another region, but %s', root, key_name,
+        coalesce(answer ->> 'reason', 'the agent of this database has not looked for it in time'));
+  end if;
+  return answer ->> 'tenant';
+end $$;
+
 CREATE FUNCTION meridian.ask_readers() RETURNS void
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -553,6 +579,8 @@ begin
   if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;
   insert into meridian.applied_mixed values ((new.news ->> 'mixed')::uuid, new.news ->> 'xid') returning ctid into noted;
   delete from meridian.applied_mixed where ctid = noted;
+  -- If this database is the origin, its foreign keys see the global rows from this commit on.
+  delete from meridian.due_reference where request = (new.news ->> 'mixed')::uuid;
   return null;
 end $$;
 
@@ -751,6 +779,56 @@ begin
   perform set_config('meridian.near_is_behind', is_near_behind::text, true);
   return given_up = '{}';
 end $$;
+
+CREATE FUNCTION meridian.await_references() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $_$
+declare
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  end_ms bigint := meridian.now_ms() + 3000;
+  query text;
+  tenant text;
+  is_free boolean;
+begin
+  if tg_when <> 'AFTER' or current_setting('meridian.migrating', true) = 'on' or meridian.owns(null) then return null; end if;
+  if current_setting('transaction_isolation') = 'read committed' then
+    if not exists (select from meridian.due_reference) then return null; end if;
+  end if;
+  select format('select ($1).%I::text where %s', target.tenant_column,
+      string_agg(format('($1).%1$I::text collate "C" is distinct from ($2).%1$I::text', attname), ' or ')) into query
+    from pg_constraint fk
+      join meridian.listed_table child on child.relation = conrelid and child.tenant_column = ''
+        and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
+      join meridian.listed_table target on target.relation = coalesce(pg_partition_root(confrelid), confrelid)
+        and target.tenant_column <> ''
+      join pg_attribute on attrelid = confrelid and attnum = any(confkey)
+    where target.relation = root group by target.tenant_column;
+  if query is not null then execute query into tenant using old, new; end if;
+  while tenant is not null loop
+    begin
+      insert into meridian.due_reference values (null, int8range(hashtext(tenant collate "C")::bigint * 2147483648, hashtext(tenant collate "C")::bigint * 2147483648 + 2147483648)) on conflict do nothing;
+      is_free := found;
+      raise sqlstate 'MD010';
+    exception when sqlstate 'MD010' then null;
+    end;
+    exit when is_free;
+    if meridian.now_ms() > end_ms then perform meridian.raise_conflict(format('global rows that refer to %s', root)); end if;
+    perform pg_sleep(0.005);
+  end loop;
+  return null;
+end $_$;
 
 CREATE FUNCTION meridian.await_tables() RETURNS trigger
     LANGUAGE plpgsql
@@ -1124,7 +1202,8 @@ declare
   why text;
 begin
   select min(case
-      when locktype = 'advisory' then case when objsubid = 1 or not (classid::int8 between 1296388612 and 1296388740 or classid::int8 - 1297088512 between 0 and 1048575) then 'takes an advisory lock' end
+      when locktype = 'advisory' then case when (objsubid = 1 or not (classid::pg_catalog.int8 between 1296388612 and 1296388740
+  or mode = 'ShareLock' and classid::pg_catalog.int8 - 1297088512 between 0 and 1048575)) then 'takes an advisory lock' end
       -- A foreign key acts on the rows of this database, wherever the delete came from.
       when t.relation is not null and not exists (select from pg_constraint where contype = 'f' and conrelid = t.relation
           and strpos(written, concat(' ', to_regclass('meridian.tombstone')::oid, ';')) > 0)
@@ -1178,13 +1257,13 @@ CREATE FUNCTION meridian.child_branch(target regclass) RETURNS text
     SET jit TO 'off'
     AS $_$
 begin
-  return (select format('if root = ''%1$s'' then
+  return (select string_agg(format('if root = ''%1$s'' then
     if tg_op = ''UPDATE'' and %7$L and %3$s then
-      if ''%1$s''::regclass is not null and new.%4$s = old.%4$s and new.%5$s::text = old.%5$s::text collate "C" then return new; end if;
+      if ''%1$s''::regclass is not null and new.%4$s = old.%4$s and new.%5$s::text = old.%5$s::text collate "C"%8$s then return new; end if;
     end if;
     if pg_relation_is_updatable(''%2$s'', false) > 0 then
       if %3$s then
-        %6$s into own, wanted;
+        %6$s
         if own is null and wanted is not null then
           new.%4$s := case when ''%1$s''::regclass is not null then wanted end;
           return new;
@@ -1193,7 +1272,9 @@ begin
       end if;
     end if;
   end if;', conrelid, confrelid, guard, concat('"', replace(t.attname, '"', '""'), '"'), concat('"', replace(v.attname, '"', '""'), '"'),
-        case when is_split then format('execute %L using new', lookup) else lookup end, not c.is_composite)
+        case when others.numbers is null then statement
+          else format('if %s and new.%s is not null and num_nonnulls(%s) = 0 then %s end if;', watches, concat('"', replace(v.attname, '"', '""'), '"'), others.in_new, statement) end,
+        not c.is_composite, ' and num_nonnulls(' || others.in_new || ', ' || others.in_old || ') = 0'), ' ' order by c.position)
     from meridian.child_table c, lateral (
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
@@ -1201,6 +1282,13 @@ begin
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
   order by attname = c.via_column desc limit 1) v,
+      lateral (select array_agg(w.attnum) as numbers, string_agg('new.' || concat('"', replace(w.attname, '"', '""'), '"'), ', ' order by o.position) as in_new,
+          string_agg('old.' || concat('"', replace(w.attname, '"', '""'), '"'), ', ' order by o.position) as in_old
+        from meridian.child_table o, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = o.relation and not attisdropped and (attname = o.via_column or attnum = o.via_number)
+  order by attname = o.via_column desc limit 1) w where o.relation = c.relation and o.position <> c.position) others,
+      format('''%1$s''::regclass is not null', c.relation::oid) watches,
       -- A plan that is kept would lock every partition of the parent.
       lateral (select relkind = 'p' as is_split, case relkind when 'p' then '($1)' else '(new)' end as child_row
         from meridian.parent_link(c, v.attnum, '') l, lateral (select relkind from pg_class where oid = l.parent limit 1) r) kind,
@@ -1209,13 +1297,14 @@ begin
       lateral (select array(
         select array['pg_constraint'::regclass::oid, k.oid, 0]
         union select array['pg_operator'::regclass::oid, unnest(conpfeqop), 0]
-        union select array['pg_class'::regclass::oid, conrelid, unnest(conkey || t.attnum)::oid]
+        union select array['pg_class'::regclass::oid, conrelid, unnest(conkey || t.attnum || others.numbers)::oid]
         union select array['pg_class'::regclass::oid, confrelid, attnum::oid] from pg_attribute
           where attrelid = confrelid and (attnum = any(confkey) or attname = link.tenant) order by 1) as objects) named,
       format('meridian.names_of(%L, %L, %L) = %L', conrelid, confrelid, objects, meridian.names_of(conrelid, confrelid, objects)) guard,
       -- The guard again, because the statement may wait for a change of the parent.
       format('select %s.%I::text, p.%I::text from %s p where %s and %s for key share', child_row, t.attname, link.tenant, link.parent,
-        link.matches, case when is_split then 'true' else guard end) lookup
+        link.matches, case when is_split then 'true' else guard end) lookup,
+      concat(case when is_split then format('execute %L using new', lookup) else lookup end, ' into own, wanted;') statement
     where c.relation = target);
 end $_$;
 
@@ -1424,6 +1513,7 @@ begin
       hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.';
   end;
   insert into meridian.mixed_decision values (id, tenant);
+  if changes <> '[]' then perform meridian.note_due_references(id, changes); end if;
   perform pg_advisory_xact_lock(1296388716, hashtext(id::text));
   request := meridian.seal_request(id, body);
   for place in 1..length(request) by 16000 loop
@@ -1732,6 +1822,57 @@ begin
       lateral (select case when f.version - seen between 0 and 1000 then seen else 0 end as since) known);
 end $$;
 
+CREATE FUNCTION meridian.find_parents() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  has_all boolean := meridian.coverage() ->> 'state' in ('owner', 'complete');
+  is_tentative boolean := (current_setting('meridian.tentative', true) <> '') is true;
+  own_id bigint := pg_current_xact_id()::text;
+  writer bigint;
+  is_checked boolean := tg_op = 'INSERT';
+  fk record;
+  key jsonb;
+  old_key jsonb;
+  is_here boolean;
+  tenant text;
+begin
+  if tg_when <> 'AFTER' or current_setting('meridian.migrating', true) = 'on' or has_all and not is_tentative then return null; end if;
+  if not is_checked then
+    writer := own_id + (old.xmin::text::bigint - own_id & 4294967295);
+    is_checked := case when writer - own_id > 16777216 then false
+      when writer::text::xid8 >= pg_snapshot_xmax(pg_current_snapshot()) then true
+      else pg_xact_status(writer::text::xid8) = 'in progress' end;
+  end if;
+  for fk in select * from meridian.keys_to_tenants(root) loop
+    execute fk.image into key using new;
+    continue when exists (select from jsonb_each_text(key) where value is null);
+    if not is_checked then execute fk.image into old_key using old; end if;
+    continue when not is_checked and old_key = key;
+    execute fk.lookup into is_here, tenant using key;
+    if is_here then
+      continue when not (is_tentative and meridian.owns(tenant::bigint));
+    elsif not has_all then
+      tenant := meridian.ask_for_parent(root, fk.name, key);
+    end if;
+    if tenant is not null then perform meridian.admit(tenant::bigint); end if;
+  end loop;
+  return null;
+end $$;
+
 CREATE FUNCTION meridian.find_tenant(query text) RETURNS text
     LANGUAGE plpgsql STABLE
     AS $$
@@ -1751,10 +1892,12 @@ CREATE FUNCTION meridian.follow(target regclass, image anyelement, whose text) R
 declare
   statement text;
   changed bigint;
+  has_changed boolean := false;
 begin
-  select format('update %1$s c set %2$I = p.%3$I from %4$s p where %5$s and %6$s and c.%2$I::text is distinct from p.%3$I::text collate "C"%7$s',
-      target, t.attname, link.tenant, link.parent, link.matches, given, case when t.attnotnull or whose = 'child' then format(' and p.%I is not null', link.tenant) end)
-    into statement from meridian.child_table c, lateral (
+  for statement in select format('update %1$s c set %2$I = p.%3$I from %4$s p where %5$s and %6$s and c.%2$I::text is distinct from p.%3$I::text collate "C"%7$s',
+      target, t.attname, link.tenant, link.parent, link.matches, given,
+      case when t.attnotnull or whose = 'child' and not (col_description(target, t.attnum) is not distinct from 'Meridian fills this column with the tenant of the parent row.' and not ((select count(*) from meridian.child_table child_ where child_.relation = target) > 1)) then format(' and p.%I is not null', link.tenant) end)
+    from meridian.child_table c, lateral (
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
   order by attname = c.tenant_column desc limit 1) t, lateral (
@@ -1763,13 +1906,18 @@ begin
   order by attname = c.via_column desc limit 1) v,
       meridian.parent_link(c, v.attnum, 'c') link,
       lateral (select case whose when 'parent' then is_given else matches end from meridian.parent_link(c, v.attnum, '($1)')) one (given)
-    where c.relation = target and given is not null;
-  if statement is null then return false; end if;
-  -- The application's triggers run. The statement has only qualified names.
-  perform set_config('search_path', meridian.application_path(), true);
-  execute statement using image;
-  get diagnostics changed = row_count;
-  return changed > 0;
+    where c.relation = target and given is not null
+      and (whose = 'child' or c.parent = (select coalesce(pg_partition_root(typrelid), typrelid) from pg_type where oid = pg_typeof(image)))
+    order by c.position
+  loop
+    -- The application's triggers run. The statement has only qualified names.
+    perform set_config('search_path', meridian.application_path(), true);
+    execute statement using image;
+    get diagnostics changed = row_count;
+    perform pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
+    has_changed := has_changed or changed > 0;
+  end loop;
+  return has_changed;
 end $_$;
 
 CREATE FUNCTION meridian.follow_exemptions() RETURNS void
@@ -1810,11 +1958,21 @@ declare
   own text;
   was text;
   wanted text;
-  is_loose boolean;
-  has_parent boolean;
+  theirs text;
+  is_null boolean;
+  is_found boolean;
+  is_loose boolean := true;
+  has_parent boolean := false;
+  key name;
+  missing name;
+  rival name;
+  same_parents text;
 begin
   -- A copy has its compiled part here.
-  select c.*, t.attname as tenant, t.attnum as place, t.attnotnull as is_required, v.attname as via, v.attnum into child
+  select c.relation, t.attname as tenant, t.attnum as place, t.attnotnull as is_required,
+      string_agg(quote_ident(coalesce(v.attname, c.via_column)), ' or ' order by c.position) as via,
+      bool_or(c.is_composite or v.attname is null) as needs_lookup,
+      string_agg(format(' and ($1).%1$I::text is not distinct from ($2).%1$I::text collate "C"', coalesce(v.attname, c.via_column)), '') as is_same into child
   from meridian.child_table c cross join lateral (
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
@@ -1822,22 +1980,52 @@ begin
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
   order by attname = c.via_column desc limit 1) v on true
-  where c.relation = root;
+  where c.relation = root group by 1, 2, 3, 4;
   if not found then return new; end if;
-  if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
-    execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
-      into is_kept using new, old;
-    if is_kept then return new; end if;
+  execute format('select ($1).%1$I::text, ($2).%1$I::text, ($1).%1$I = ($2).%1$I %2$s', child.tenant,
+      case when tg_op = 'UPDATE' and not child.needs_lookup then child.is_same else 'and false' end)
+    into own, was, is_kept using new, case tg_op when 'UPDATE' then old else new end;
+  if is_kept then return new; end if;
+
+  wanted := null;
+  for link in select l.*, c as stored, v.attnum from meridian.child_table c, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
+  order by attname = c.via_column desc limit 1) v,
+      meridian.parent_link(c, v.attnum, '($1)') l where c.relation = root order by c.position loop
+    -- The lock is that of the foreign key. It waits for a parent that is changing its tenant.
+    execute format('select * from (select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s for key share) parent on true',
+      link.own_key, link.tenant, link.parent, link.matches) into is_null, is_found, theirs using new;
+    if wanted is null then key := link.name; end if;
+    continue when is_null;
+    is_loose := false;
+    if is_found then has_parent := true; else missing := link.name; end if;
+    if theirs <> wanted collate "C" then rival := link.name; end if;
+    wanted := coalesce(wanted, theirs);
+    if tg_when = 'AFTER' and theirs is not null then
+      same_parents := concat(same_parents, format(' and exists (select from %s p where %s and %s)', link.parent, link.matches,
+        (select matches from meridian.parent_link(link.stored, link.attnum, 'c'))));
+    end if;
+  end loop;
+  -- The key may be deferred, or the application may change the other parent next. The commit then compares the tenants.
+  if tg_when = 'BEFORE' and coalesce(missing, rival) is not null then perform set_config('meridian.parent_due', 'on', true); end if;
+
+  if rival is not null then
+    if tg_when = 'AFTER' then
+      -- The row may have been changed or deleted since.
+      execute format('select exists (select from %s c where true %s)', child.relation, same_parents) into is_found using new;
+      if not is_found then return null; end if;
+    elsif tg_op = 'UPDATE' then
+      return new;
+    end if;
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = rival,
+      message = format('meridian: the parents of a row of %I belong to different tenants', tg_table_name),
+      detail = format('They are those of %I and %I.', key, rival),
+      hint = 'Refer to parents of one tenant, or change the tenants of all of them in one transaction.';
   end if;
 
-  -- The lock is that of the foreign key. It waits for a parent that is changing its tenant.
-  select name, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s for key share) parent on true',
-      own_key, tenant, parent, matches) as lookup into link
-    from meridian.parent_link(child, child.attnum, '($1)');
-  execute format('select ($1).%1$I::text, ($2).%1$I::text, * from %2$s', child.tenant, coalesce(link.lookup, '(select true, false, null) loose'))
-    into own, was, is_loose, has_parent, wanted using new, case tg_op when 'UPDATE' then old else new end;
-
-  if wanted is not null and own is distinct from wanted then
+  if own is distinct from wanted
+    and (wanted is not null or has_parent and not child.is_required and (col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' and not ((select count(*) from meridian.child_table child_ where child_.relation = child.relation) > 1))) then
     if tg_when = 'AFTER' then
       -- Both may have changed since. A new row has been written under another tenant, and the streams of that one carry it.
       if not meridian.follow(child.relation, new, 'child') or col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' and (tg_op = 'UPDATE' or not exists (select from meridian.filter group by reader
@@ -1849,17 +2037,14 @@ begin
       perform set_config('meridian.parent_due', 'on', true);
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = link.name,
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = key,
       message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
       hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
         when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
         else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
   end if;
-  if tg_when = 'AFTER' or has_parent then return new; end if;
+  if tg_when = 'AFTER' or tg_op = 'UPDATE' or own is not null or has_parent and missing is null then return new; end if;
 
-  -- The key may be deferred. The commit then compares the tenants.
-  if not is_loose then perform set_config('meridian.parent_due', 'on', true); end if;
-  if own is not null or tg_op = 'UPDATE' then return new; end if;
   wanted := coalesce(nullif(current_setting('meridian.key', true), ''),
     (select nullif(current_setting(name, true), '') from meridian.tenant_setting));
   -- Until then, the home has the row.
@@ -1868,8 +2053,8 @@ begin
   end if;
   if wanted is null and child.is_required then
     raise exception using errcode = case when is_loose then '23502' else '23503' end,
-      schema = tg_table_schema, table = tg_table_name, constraint = coalesce(link.name, ''),
-      message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, coalesce(child.via, child.via_column)),
+      schema = tg_table_schema, table = tg_table_name, constraint = coalesce(missing, key, ''),
+      message = format('meridian: a row of %I has no parent by %s, so its tenant is unknown', tg_table_name, child.via),
       hint = 'Insert the parent first, or name its tenant with meridian.key.';
   end if;
   if wanted is null then return new; end if;
@@ -1892,8 +2077,15 @@ declare
   own text;
   was text;
   wanted text;
-  is_loose boolean;
-  has_parent boolean;
+  theirs text;
+  is_null boolean;
+  is_found boolean;
+  is_loose boolean := true;
+  has_parent boolean := false;
+  key name;
+  missing name;
+  rival name;
+  same_parents text;
 begin
   if root = '16411' then
     if tg_op = 'UPDATE' and 't' and meridian.names_of('16411', '16399', '{{1259,16399,1},{1259,16399,2},{1259,16411,2},{1259,16411,3},{2606,16418,0},{2617,410,0}}') = '-1778255630189667159' then
@@ -1910,7 +2102,10 @@ begin
       end if;
     end if;
   end if;
-  select c.*, t.attname as tenant, t.attnum as place, t.attnotnull as is_required, v.attname as via, v.attnum into child
+  select c.relation, t.attname as tenant, t.attnum as place, t.attnotnull as is_required,
+      string_agg(quote_ident(coalesce(v.attname, c.via_column)), ' or ' order by c.position) as via,
+      bool_or(c.is_composite or v.attname is null) as needs_lookup,
+      string_agg(format(' and ($1).%1$I::text is not distinct from ($2).%1$I::text collate "C"', coalesce(v.attname, c.via_column)), '') as is_same into child
   from meridian.child_table c cross join lateral (
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
@@ -1918,22 +2113,52 @@ begin
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
   order by attname = c.via_column desc limit 1) v on true
-  where c.relation = root;
+  where c.relation = root group by 1, 2, 3, 4;
   if not found then return new; end if;
-  if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
-    execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
-      into is_kept using new, old;
-    if is_kept then return new; end if;
+  execute format('select ($1).%1$I::text, ($2).%1$I::text, ($1).%1$I = ($2).%1$I %2$s', child.tenant,
+      case when tg_op = 'UPDATE' and not child.needs_lookup then child.is_same else 'and false' end)
+    into own, was, is_kept using new, case tg_op when 'UPDATE' then old else new end;
+  if is_kept then return new; end if;
+
+  wanted := null;
+  for link in select l.*, c as stored, v.attnum from meridian.child_table c, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
+  order by attname = c.via_column desc limit 1) v,
+      meridian.parent_link(c, v.attnum, '($1)') l where c.relation = root order by c.position loop
+    -- The lock is that of the foreign key. It waits for a parent that is changing its tenant.
+    execute format('select * from (select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s for key share) parent on true',
+      link.own_key, link.tenant, link.parent, link.matches) into is_null, is_found, theirs using new;
+    if wanted is null then key := link.name; end if;
+    continue when is_null;
+    is_loose := false;
+    if is_found then has_parent := true; else missing := link.name; end if;
+    if theirs <> wanted collate "C" then rival := link.name; end if;
+    wanted := coalesce(wanted, theirs);
+    if tg_when = 'AFTER' and theirs is not null then
+      same_parents := concat(same_parents, format(' and exists (select from %s p where %s and %s)', link.parent, link.matches,
+        (select matches from meridian.parent_link(link.stored, link.attnum, 'c'))));
+    end if;
+  end loop;
+  -- The key may be deferred, or the application may change the other parent next. The commit then compares the tenants.
+  if tg_when = 'BEFORE' and coalesce(missing, rival) is not null then perform set_config('meridian.parent_due', 'on', true); end if;
+
+  if rival is not null then
+    if tg_when = 'AFTER' then
+      -- The row may have been changed or deleted since.
+      execute format('select exists (select from %s c where true %s)', child.relation, same_parents) into is_found using new;
+      if not is_found then return null; end if;
+    elsif tg_op = 'UPDATE' then
+      return new;
+    end if;
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = rival,
+      message = format('meridian: the parents of a row of %I belong to different tenants', tg_table_name),
+      detail = format('They are those of %I and %I.', key, rival),
+      hint = 'Refer to parents of one tenant, or change the tenants of all of them in one transaction.';
   end if;
 
-  -- The lock is that of the foreign key. It waits for a parent that is changing its tenant.
-  select name, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s for key share) parent on true',
-      own_key, tenant, parent, matches) as lookup into link
-    from meridian.parent_link(child, child.attnum, '($1)');
-  execute format('select ($1).%1$I::text, ($2).%1$I::text, * from %2$s', child.tenant, coalesce(link.lookup, '(select true, false, null) loose'))
-    into own, was, is_loose, has_parent, wanted using new, case tg_op when 'UPDATE' then old else new end;
-
-  if wanted is not null and own is distinct from wanted then
+  if own is distinct from wanted
+    and (wanted is not null or has_parent and not child.is_required and (col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' and not ((select count(*) from meridian.child_table child_ where child_.relation = child.relation) > 1))) then
     if tg_when = 'AFTER' then
       -- Both may have changed since. A new row has been written under another tenant, and the streams of that one carry it.
       if not meridian.follow(child.relation, new, 'child') or col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' and (tg_op = 'UPDATE' or not exists (select from meridian.filter group by reader
@@ -1945,17 +2170,14 @@ begin
       perform set_config('meridian.parent_due', 'on', true);
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = link.name,
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = key,
       message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
       hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
         when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
         else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
   end if;
-  if tg_when = 'AFTER' or has_parent then return new; end if;
+  if tg_when = 'AFTER' or tg_op = 'UPDATE' or own is not null or has_parent and missing is null then return new; end if;
 
-  -- The key may be deferred. The commit then compares the tenants.
-  if not is_loose then perform set_config('meridian.parent_due', 'on', true); end if;
-  if own is not null or tg_op = 'UPDATE' then return new; end if;
   wanted := coalesce(nullif(current_setting('meridian.key', true), ''),
     (select nullif(current_setting(name, true), '') from meridian.tenant_setting));
   -- Until then, the home has the row.
@@ -1964,8 +2186,8 @@ begin
   end if;
   if wanted is null and child.is_required then
     raise exception using errcode = case when is_loose then '23502' else '23503' end,
-      schema = tg_table_schema, table = tg_table_name, constraint = coalesce(link.name, ''),
-      message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, coalesce(child.via, child.via_column)),
+      schema = tg_table_schema, table = tg_table_name, constraint = coalesce(missing, key, ''),
+      message = format('meridian: a row of %I has no parent by %s, so its tenant is unknown', tg_table_name, child.via),
       hint = 'Insert the parent first, or name its tenant with meridian.key.';
   end if;
   if wanted is null then return new; end if;
@@ -2454,11 +2676,31 @@ begin
     perform from meridian.child_table c, lateral (
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
-  order by attname = c.via_column desc limit 1) v where relation = k.conrelid and attnum = any(k.conkey);
+  order by attname = c.via_column desc limit 1) v where relation = k.conrelid and attnum = any(k.conkey)
+      and not ((select count(*) from meridian.child_table child_ where child_.relation = k.conrelid) > 1);
     if not found then return k.conname; end if;
   end loop;
   return null;
 end $$;
+
+CREATE FUNCTION meridian.keys_to_tenants(root regclass) RETURNS TABLE(name name, columns text[], image text, lookup text)
+    LANGUAGE plpgsql STABLE
+    AS $_$
+begin
+  return query select conname, own, format('select jsonb_object(%L::text[], array[%s])', own, texts),
+      format('select true, p.%I::text from %s p where %s', target.tenant_column, confrelid::regclass, matches)
+    from pg_constraint fk
+      join meridian.listed_table child on child.relation = conrelid and child.tenant_column = ''
+        and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
+      join meridian.listed_table target on target.relation = coalesce(pg_partition_root(confrelid), confrelid)
+        and target.tenant_column <> '',
+      lateral (select array_agg(c.attname::text) as own, string_agg(format('($1).%I::text collate "C"', c.attname), ', ') as texts,
+          string_agg(format('p.%I operator(%s.%s) ($1 ->> %L)::%s', p.attname, oprnamespace::regnamespace, oprname, c.attname,
+            format_type(c.atttypid, c.atttypmod)), ' and ') as matches
+        from unnest(conkey, confkey, conpfeqop) u (ours, theirs, equals) join pg_operator o on o.oid = equals
+          join pg_attribute c on (c.attrelid, c.attnum) = (conrelid, ours) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)) parts
+    where conrelid = root order by fk.oid;
+end $_$;
 
 CREATE FUNCTION meridian.lead_children() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
@@ -2467,7 +2709,8 @@ CREATE FUNCTION meridian.lead_children() RETURNS trigger
     SET jit TO 'off'
     AS $$
 begin
-  perform meridian.follow(relation, new, 'parent') from meridian.child_table where parent = coalesce(pg_partition_root(tg_relid), tg_relid);
+  perform meridian.follow(relation, new, 'parent')
+    from (select distinct relation from meridian.child_table where parent = coalesce(pg_partition_root(tg_relid), tg_relid)) children;
   return null;
 end $$;
 
@@ -2932,6 +3175,27 @@ begin
   return null;
 end $$;
 
+CREATE FUNCTION meridian.note_due_references(request uuid, changes jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  r record;
+  is_here boolean;
+  tenant text;
+  places bigint[] := '{}';
+begin
+  for r in select lookup, change -> 'new' as image
+      from (select format('%I.%I', change ->> 'schema', change ->> 'table')::regclass as root, array_agg(change) as some from jsonb_array_elements(changes) change
+            where change -> 'new' <> 'null' group by 1) written, meridian.keys_to_tenants(root), unnest(written.some) change
+      where exists (select from unnest(columns) c where change -> 'new' -> c is distinct from change -> 'old' -> c) loop
+    execute r.lookup into is_here, tenant using r.image;
+    if tenant is not null then places := places || hashtext(tenant collate "C")::bigint * 2147483648 + pg_current_xact_id()::text::bigint % 2147483648; end if;
+  end loop;
+  if places <> '{}' then
+    insert into meridian.due_reference select distinct note_due_references.request, int8range(n, n + 1) from unnest(places) n;
+  end if;
+end $$;
+
 CREATE FUNCTION meridian.note_duplicate_handling(writer xid) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -3324,6 +3588,7 @@ begin
         coalesce(nullif(current_setting('meridian.catalog_digest', true), '')::bigint, meridian.catalog_digest()),
         hash_array_extended(array(select xmin from pg_class where oid > 16383 and relkind = 'S' and relpersistence <> 't'
           union all select xmin from pg_index where indisreplident or indisprimary
+          union all select xmin from pg_constraint where contype = 'f' and conrelid in (select relation::oid from meridian.listed_table where tenant_column = '')
           union all select xmin from pg_rewrite where ev_enabled in ('R', 'A')
           union all select xmin from pg_type where oid > 16383 and typtype = 'd'
           union all select xmin from pg_proc where oid > 16383 and prorettype in ('trigger'::regtype, 'event_trigger'::regtype)
@@ -3335,6 +3600,7 @@ begin
           union all select xmin from pg_event_trigger
           union all select xmin from meridian.installation
           union all select xmin from meridian.local_table
+          union all select xmin from meridian.directory_table
           union all select xmin from meridian.filter
           union all select xmin from meridian.stream), 0),
         hash_array_extended(array(select t::text from (select oid, rolsuper, rolinherit, rolbypassrls from pg_roles) t), 0),
@@ -3857,7 +4123,9 @@ begin
         array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
           from unnest(coalesce(conpfeqop, conexclop)) with ordinality u (id, n) join pg_operator o on o.oid = id order by n) as operators
       from pg_constraint c where (conrelid = any(parts) or confrelid = any(parts)) and conparentid = 0 and convalidated
-        and (contype = 'f' or condeferrable and contype in ('p', 'u', 'x')) loop
+        and (contype = 'f' or condeferrable and contype in ('p', 'u', 'x'))
+        and not exists (select from jsonb_array_elements(nullif(current_setting('meridian.skipped_keys', true), '')::jsonb) skipped
+          where to_regclass(skipped ->> 0) = conrelid and skipped ->> 1 = conname) loop
     -- A row whose age is not above 0 was written since this transaction began.
     if k.contype = 'f' and (k.has_new or k.has_gone) then
       select format('select true from %s c where %s and (%L or age(c.xmin) <= 0) and num_nulls(%s) = 0 and not exists (select from %s p where %s %s)',
@@ -4231,7 +4499,8 @@ begin
                where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
   from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
       select sum(hashtext(concat(oid, ' ', case when tgnargs = 2 and split_part(encode(tgargs, 'escape'), chr(92) || '000', 1) = xmin::text then split_part(encode(tgargs, 'escape'), chr(92) || '000', 2) else xmin::text end))) from pg_trigger where tgrelid = c.oid and tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))
-        and tgname not in ('meridian_truncate', 'Meridian_claim') and tgfoid <> 'meridian.too_early'::regproc))) as parts
+        and tgname <> all('{meridian_truncate,Meridian_claim,Meridian_parents,Meridian_references}')
+        and tgfoid <> 'meridian.too_early'::regproc))) as parts
     from (
   with recursive part (root, oid) as (
     select relation, relation::oid from meridian.listed_table where tenant_column is not null
@@ -4319,6 +4588,30 @@ begin
   insert into meridian.signal select '{}', news || jsonb_build_object('ids', ids) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 exception when lock_not_available or undefined_table then null;
+end $$;
+
+CREATE FUNCTION meridian.tenant_of_parent(question jsonb) RETURNS text
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  query text := (select lookup from meridian.keys_to_tenants((question ->> 'table')::regclass) where name = question ->> 'name');
+  is_here boolean;
+  tenant text;
+begin
+  execute query into is_here, tenant using question -> 'key';
+  return case when meridian.owns(tenant::bigint) then tenant end;
 end $$;
 
 CREATE FUNCTION meridian.timeline() RETURNS text
@@ -4694,7 +4987,8 @@ CREATE TABLE meridian.child_table (
     via_number smallint NOT NULL,
     parent regclass NOT NULL,
     parent_column name NOT NULL,
-    is_composite boolean NOT NULL
+    is_composite boolean NOT NULL,
+    "position" smallint DEFAULT 1 NOT NULL
 );
 
 CREATE TABLE meridian.claim (
@@ -4769,6 +5063,14 @@ CREATE TABLE meridian.course (
 )
 WITH (fillfactor='30');
 
+CREATE TABLE meridian.directory_table (
+    relation regclass NOT NULL,
+    "position" smallint NOT NULL,
+    is_via boolean NOT NULL,
+    source_column name NOT NULL,
+    source_number smallint NOT NULL
+);
+
 CREATE TABLE meridian.drawn (
     source text NOT NULL,
     n bigint NOT NULL,
@@ -4776,6 +5078,14 @@ CREATE TABLE meridian.drawn (
     ids jsonb NOT NULL
 )
 WITH (fillfactor='10');
+
+CREATE TABLE meridian.due_reference (
+    request uuid,
+    place int8range NOT NULL
+)
+WITH (vacuum_truncate='false');
+
+ALTER TABLE ONLY meridian.due_reference REPLICA IDENTITY FULL;
 
 CREATE UNLOGGED TABLE meridian.echo (
     source text NOT NULL,
@@ -5793,7 +6103,7 @@ ALTER TABLE ONLY meridian.boot
     ADD CONSTRAINT boot_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY meridian.child_table
-    ADD CONSTRAINT child_table_pkey PRIMARY KEY (relation);
+    ADD CONSTRAINT child_table_pkey PRIMARY KEY (relation, "position");
 
 ALTER TABLE ONLY meridian.claim_doubt
     ADD CONSTRAINT claim_doubt_pkey PRIMARY KEY (id);
@@ -5813,8 +6123,17 @@ ALTER TABLE ONLY meridian.copy
 ALTER TABLE ONLY meridian.course
     ADD CONSTRAINT course_pkey PRIMARY KEY (sequence);
 
+ALTER TABLE ONLY meridian.directory_table
+    ADD CONSTRAINT directory_table_pkey PRIMARY KEY (relation, "position");
+
 ALTER TABLE ONLY meridian.drawn
     ADD CONSTRAINT drawn_pkey PRIMARY KEY (source);
+
+ALTER TABLE ONLY meridian.due_reference
+    ADD CONSTRAINT due_reference_place_excl EXCLUDE USING gist (place WITH &&);
+
+ALTER TABLE ONLY meridian.due_reference
+    ADD CONSTRAINT due_reference_request_place_key UNIQUE (request, place);
 
 ALTER TABLE ONLY meridian.echo
     ADD CONSTRAINT echo_pkey PRIMARY KEY (source);
@@ -6083,6 +6402,14 @@ ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.course FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.course ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.directory_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.directory_table ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.due_reference FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.due_reference ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.erased_tenant FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
