@@ -748,7 +748,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     note(`select from a where x in ('9')  for update`)
     note('select from a where t = 1')
     for (let n = 0; n < 200; n += 1) for (let call = 0; call < 3; call += 1) note(`select x${n} from a`)
-    expect(seen.list()).toHaveLength(51)
+    expect(seen.list()).toHaveLength(101)
     expect(seen.list().at(-1)).toEqual({
       text: 'select from a where x in (?) for update',
       need: 'one-owner',
