@@ -149,7 +149,7 @@ export async function forgetStatistics({ members }: Databases, tables: KindReque
   const found = await inAll(partial, ({ node, control }) =>
     control.use(async (db) => {
       const stale: string[] = []
-      for (const table of tables) stale.push(...(await rebuildStatistics(db, quoteTable(table))))
+      for (const table of new Set(tables.map(quoteTable))) stale.push(...(await rebuildStatistics(db, table)))
       return stale.map(
         (name) =>
           `pg_stats of ${node} may show values of deleted rows. Run there as a superuser: delete from pg_statistic where starelid = ${quoteText(name)}::regclass`,
