@@ -753,6 +753,8 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       text: 'select from a where x in (?) for update',
       need: 'one-owner',
       why: 'locks rows, and does not confine a to a tenant, by t or by a key',
+      dependsOnRows: true,
+      remedies: [],
       calls: 2,
       agoMs: 0,
     })
