@@ -49,6 +49,19 @@ const KEPT_MS = 8 * 24 * 3_600_000
  */
 const ADVICE_SHARE = { first: 0.25, firstMs: 20_000, later: 0.01 }
 
+/** One statement of a text. A quote stays open if the text was cut. */
+const STATEMENT = /(?:"[^"]*"?|[^;"])+/g
+/** A SET up to its value, also within ALTER ROLE and the like. */
+const SET_HEAD =
+  /^\s*(?:alter\s+(?:role|user|database|system)\b(?:"[^"]*"|[^"])*?\b)?set\b\s*(?:(?:local|session)\s+)*(?:(?:"[^"]*"|[^"=])*?(?:=|\bto\b)|(?:role|authorization)\b)/i
+
+/** The value of a SET can be a name, as in `SET meridian.key = acme`, so it is no literal, and a shape still has it. */
+const withoutSetValues = (shape: string): string =>
+  shape.replaceAll(STATEMENT, (statement) => {
+    const head = SET_HEAD.exec(statement)?.[0]
+    return head === undefined ? statement : `${head} ?`
+  })
+
 /**
  * Formats a shape (SQL with placeholders for its literals) for display: on one line, with `?` for a value or a list of
  * values, and without the long column lists that ORMs write.
@@ -56,7 +69,7 @@ const ADVICE_SHARE = { first: 0.25, firstMs: 20_000, later: 0.01 }
 export function shownText(shape: string): string {
   // In order: replace values but not the digits in names, collapse white space, shorten lists of values, drop the space before
   // `)`, remove needless quotes, cut long select lists, and drop the name of a cursor if it is numbered.
-  const text = shape
+  const text = withoutSetValues(shape)
     .replaceAll(/"[^"]*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|(''|\$?\d+)/g, (token, value) => (value ? '?' : token))
     .replaceAll(/[\s\p{C}]+/gu, ' ')
     .replaceAll(/\?(?:::\w+)?(?: ?, ?\?(?:::\w+)?)+/g, '?')
