@@ -5,7 +5,7 @@ import type { QualifiedName } from '@meridian/postgres'
 import { changeKinds, forgetStatistics, MigrationLogin, planKinds } from '@meridian/postgres/migrations'
 import type { KindPlan, KindRequest } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
-import { formatMs, MeridianError, messageOf, tableNameOf, versionText } from '@meridian/topology'
+import { formatMs, messageOf, tableNameOf, versionText } from '@meridian/topology'
 import type { KeyspaceName, Version } from '@meridian/topology'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
 import { connect } from '../../connection/connection.ts'
@@ -18,7 +18,9 @@ import type { RunOptions } from './run.ts'
 import { RunVersion } from './run-version.ts'
 
 export interface KindOptions
-  extends Omit<KindRequest, 'tables'>, Pick<RunOptions, 'database' | 'config' | 'pause' | 'dryRun' | 'yes'> {}
+  extends
+    Pick<KindRequest, 'to' | 'column' | 'via'>,
+    Pick<RunOptions, 'database' | 'config' | 'pause' | 'dryRun' | 'yes'> {}
 
 /** Runs the command. A database can fail at any of its steps, which is an error for the user and no fault of this program. */
 export const runKind: typeof runSteps = (...given) =>
@@ -31,9 +33,11 @@ async function runSteps(
   options: KindOptions,
 ): Promise<void> {
   const { terminal, clock } = context
-  const request = { tables: tables.map(tableNameOf), to: options.to, column: options.column, via: options.via }
   await using connection = await connect(context, { need: 'map' })
   const { client } = connection
+  const isRestricted = client.router.map.global.ranges.list(keyspace).some(({ residency }) => residency !== undefined)
+  const { to, column, via } = options
+  const request = { tables: tables.map(tableNameOf), to, column, via, isRestricted }
   const version = await RunVersion.open(context, client, keyspace)
   const found = await findKeyspaceDatabases(context, keyspace, options, {
     pool: poolOf(client, keyspace),
@@ -50,13 +54,6 @@ async function runSteps(
   })
   const { databases } = login
   let plan = await planKinds(databases, request)
-  // The residency report would not name a global table, so tenants' rows would leave their regions unseen.
-  const isRestricted = client.router.map.global.ranges.list(keyspace).some(({ residency }) => residency !== undefined)
-  if (options.to === 'global' && plan.gathered.length > 0 && isRestricted)
-    throw new MeridianError(
-      'RESIDENCY_VIOLATION',
-      `rows of restricted tenants would be copied to every region. If ${namesOf(plan.gathered)} may leave their regions, use --to directory`,
-    )
   const head = {
     keyspace,
     dryRun: options.dryRun === true,

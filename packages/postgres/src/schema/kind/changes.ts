@@ -16,6 +16,8 @@ export interface KindRequest {
   readonly to: Kind['kind']
   readonly column?: string | undefined
   readonly via?: readonly string[] | undefined
+  /** Some tenant of the keyspace has a residency rule. */
+  readonly isRestricted?: boolean
 }
 
 /** The kind of a replicated table, with the fields of its entry in the tables file. */
@@ -50,6 +52,13 @@ export function changesOf(listed: Tables, relations: readonly Relation[], reques
     const relation = named(relations, { schema, name })
     if (relation === undefined) throw refusal(`there is no table ${formatTable({ schema, name })}`)
     const from = kindIn(listed, relation)
+    // No residency report names a global table, so tenants' rows would be outside their regions unseen.
+    if (to === 'global' && from.kind !== 'global' && request.isRestricted === true)
+      throw new MeridianError(
+        'RESIDENCY_VIOLATION',
+        `${formatTable(relation)} cannot become global while a tenant is restricted, because reports and erasure would leave its rows out. ` +
+          'If they may be in every region, use --to directory',
+      )
     const change = { schema, name, from, to: wantedKind(listed, relation, from, request) }
     return JSON.stringify(from) !== JSON.stringify(change.to) || (to === 'tenant' && via.length > 0) ? [change] : []
   })

@@ -3,7 +3,7 @@ import type { KeyRange } from '@meridian/topology'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { minus } from '../../db/key-sets.ts'
-import { formatTable, quoteTable } from '../../db/quoting.ts'
+import { formatTable, quoteTable, shellWord } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { installedTables } from '../../setup/adopt/installed-tables.ts'
@@ -136,7 +136,7 @@ function assertChildrenFollow(
     if (losesParent && !named(changes, table)) children.push(table)
   }
   if (children.length === 0) return
-  const names = [...changes, ...children].map(formatTable).join(' ')
+  const names = [...changes, ...children].map(formatTable).map(shellWord).join(' ')
   throw refusal(
     `a child table needs tenant tables as its parents, so ${namesOf(children)} must change too. ` +
       `If these rows may be in every region, run: meridian schema kind ${keyspace} ${names} --to ${to}`,

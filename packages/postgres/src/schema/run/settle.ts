@@ -226,7 +226,7 @@ async function assertSettled(db: Database, { tables }: Before): Promise<void> {
 async function assertDirectory(db: Database, installation: Installation): Promise<void> {
   await readDirectory(db, installation).catch((error: unknown) => {
     if (!isMeridianError(error, 'CONFIG_INVALID')) throw error
-    const advice = `To change how it finds its tenant, first run: meridian schema kind ${installation.keyspace} TABLE --to global`
+    const advice = `First give it another --column or --via: meridian schema kind ${installation.keyspace} TABLE --to directory`
     throw new MeridianError('INVALID_ARGUMENT', `after this change, the directory table ${error.message} ${advice}`)
   })
 }

@@ -1,6 +1,6 @@
 import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
-import { formatTable } from '../../db/quoting.ts'
+import { formatTable, shellWord } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { viaColumns } from '../../db/tables-file.ts'
 import type { DirectoryTable, Tables } from '../../db/tables-file.ts'
@@ -41,10 +41,17 @@ export function installedFindings(
       const entry = list?.find((each) => isSame(each, table))
       if (entry === undefined) continue
       const options = [
-        ...(entry.column ? [`--column ${entry.column}`] : []),
-        ...viaColumns(entry).map((via) => `--via ${via}`),
+        ...(entry.column ? [`--column ${shellWord(entry.column)}`] : []),
+        ...viaColumns(entry).map((via) => `--via ${shellWord(via)}`),
       ]
-      const command = ['meridian schema kind', file.keyspace, formatTable(table), '--to', kind, ...options].join(' ')
+      const command = [
+        'meridian schema kind',
+        file.keyspace,
+        shellWord(formatTable(table)),
+        '--to',
+        kind,
+        ...options,
+      ].join(' ')
       return `Correct the file, or change the table: ${command}`
     }
     return undefined
@@ -65,6 +72,14 @@ export function installedFindings(
   for (const table of installation.global ?? []) {
     if (!file.global?.some((each) => isSame(each, table)))
       refuse(formatTable(table), 'is global, and the tables file does not say so.', adviceFor(table))
+  }
+  for (const table of installation.directory ?? []) {
+    if (!file.global?.some((each) => isSame(each, table)) || file.directory?.some((each) => isSame(each, table)))
+      continue
+    const message =
+      'is a directory table, and the tables file lists it as global. After install, export, erase and residency reports ' +
+      'leave its rows out. To keep it as it is, list it under "directory".'
+    found.push(warning('directory', formatTable(table), message))
   }
   for (const table of copied) {
     const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER, ...(table.via ? CHILD_TRIGGERS : [])].filter(

@@ -1,6 +1,6 @@
 import { rows } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
-import { formatTable, quoteTable } from '../../../db/quoting.ts'
+import { formatTable, quoteTable, shellWord } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { viaColumns, viaOf } from '../../../db/tables-file.ts'
 import type { DirectoryTable, ShardedTable, Tables } from '../../../db/tables-file.ts'
@@ -107,7 +107,7 @@ export async function decideKinds(
 function whyGlobal(table: Candidate, directory: readonly DirectoryTable[], keyspace: string): string {
   const key = table.foreignKeys.find(({ target }) => named(directory, target))
   if (key === undefined) return 'it has no tenant'
-  const command = `meridian schema kind ${keyspace} ${formatTable(table)} --to directory --via ${key.columns[0]}`
+  const command = `meridian schema kind ${keyspace} ${shellWord(formatTable(table))} --to directory --via ${shellWord(key.columns[0] ?? '')}`
   return `it has no tenant. If its rows belong to the tenants of ${formatTable(key.target)}, run: ${command}`
 }
 
