@@ -712,6 +712,18 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       },
     ))
 
+  it("lets a child's trigger update a parent that may be global, but not lock it", () =>
+    withSchema(
+      `create function touch() returns trigger language plpgsql as $$ begin update mixed set t = t where id = new.p; return new; end $$;
+       create function hold() returns trigger language plpgsql as $$ begin perform from mixed where id = old.p for share; return old; end $$;
+       create trigger touch after update on of_two for each row execute function touch();
+       create trigger hold before delete on of_two for each row execute function hold()`,
+      () => {
+        expect(outcome('update of_two set q = null where t = 1')).toBe('pinned 1')
+        expect(outcome('delete from of_two where t = 1')).toBe('open')
+      },
+    ))
+
   it('reads a database of release 0.7.0, whose roles cannot read the parents of child tables', () =>
     withSchema('revoke all on meridian.child_table from public; set local role weak', () => {
       expect(catalog.tables.get('of_two')?.[0]?.via).toEqual(['p'])

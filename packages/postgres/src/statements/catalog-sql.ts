@@ -2,7 +2,6 @@ import type { KeyType } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import type { ShardedTable } from '../db/tables-file.ts'
-import { OUR_COLUMN } from '../stored/sql/child-sql.ts'
 import { viaSql } from '../stored/sql/kind-sql.ts'
 
 // The query that reads what the statement analyzer must know of a database's schema, and the types of its JSON result. The
@@ -78,8 +77,6 @@ export interface StoredRelation extends QualifiedName {
   readonly policies?: readonly StoredPolicy[]
   /** A trigger of Meridian gives each row the tenant of the parent row that it refers to. */
   readonly followsParent: boolean
-  /** Meridian has added the tenant column of this child table, so the application never gives it a value. */
-  readonly hasAddedColumn?: boolean
   readonly columns: readonly StoredColumn[]
   /**
    * Unique indexes and exclusion constraints. `isTotal`: it is a valid unique index without a WHERE clause or expressions, so
@@ -254,8 +251,6 @@ const RELATIONS = `
     coalesce(reloptions && '{security_invoker=true,security_invoker=on,security_invoker=1}', false) as "isSecurityInvoker",
     case when relkind = 'v' then pg_get_viewdef(c.oid) end as view,
     exists (select from pg_trigger where tgrelid = c.oid and tgname = 'zz_meridian_via') as "followsParent",
-    exists (select from pg_description where (objoid, classoid) = (c.oid, 'pg_class'::regclass)
-      and description = ${quoteText(OUR_COLUMN)}) as "hasAddedColumn",
     ${list(COLUMNS)} as columns, ${list(UNIQUES)} as uniques, ${list(FOREIGN_KEYS)} as "foreignKeys", ${list(HOOKS)} as hooks
   from pg_class c join pg_namespace n on n.oid = relnamespace
   where c.oid >= ${FIRST_OID} and relkind in ('r', 'p', 'v', 'm', 'f', 'S') and ${OF_APPLICATION}`

@@ -193,10 +193,8 @@ export function parseCatalog(
       // tenant.
       const staysWithin = column !== target.tenant && hasOnlyTenantRows(table) && hasOnlyTenantRows(target)
       const isVia = table.via.includes(own)
-      // The child of a global row is global too, unless it can get a tenant from another parent, or from the application.
-      const hasOnlySource =
-        table.via.length === 1 && (table.stored.hasAddedColumn === true || !table.columns.has(table.tenant ?? ''))
-      const isEnforced = isVia && (hasOnlySource || column === target.tenant || hasOnlyTenantRows(target))
+      // A child of a global row may have a tenant: from another parent, even a former one, or from the application.
+      const isEnforced = isVia && (column === target.tenant || hasOnlyTenantRows(target))
       if (staysWithin || isEnforced) table.parents.set(own, { table: target, column })
       else if (isVia || (column !== target.tenant && hasOnlyTenantRows(table)))
         table.optionalParents.set(own, { table: target, column })

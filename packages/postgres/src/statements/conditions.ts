@@ -144,7 +144,7 @@ export class Conditions {
     // The list may have the type `text`, and so be compared by an operator of the application.
     if (!type || (hasMixedEquality === true && insert === undefined)) return
     // `unnest` pads a short array with NULLs, and a row without this parent may still have a tenant.
-    const isOnlySource = table.via.length === 1 && table.via[0] === target.name && table.parents.has(target.name)
+    const isOnlySource = table.via.length === 1 && table.via[0] === target.name
     const mayBeNull =
       target.name === table.tenant ||
       isOnlySource ||

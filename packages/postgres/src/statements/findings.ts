@@ -82,8 +82,11 @@ export class Findings {
    */
   removeFenced(): boolean {
     if (this.triggerRows.length === 0) return false
-    for (const [use, pins] of pinsOf(this.conditions, new Map(this.triggerRows.map((row) => [row, FENCED]))))
-      if (pins.every((pin) => pin === FENCED)) this.uses.delete(use)
+    // The parent of the written row may be global. A trigger can read that anywhere, and the fence checks a write, but no lock.
+    const isFenced = (use: Use, { slots, orGlobal }: Pin): boolean =>
+      slots === FENCED.slots && !(orGlobal === true && this.lockedByTriggers.includes(use))
+    for (const [use, pins] of pinsOf(this.conditions, new Map(this.triggerRows.map((row) => [row, FENCED])), true))
+      if (pins.every((pin) => isFenced(use, pin))) this.uses.delete(use)
     for (const use of this.writtenByTriggers) if (use.insert === 'plain') this.uses.delete(use)
     // A trigger that locks a row in order to update it meets the fence at the update.
     const updated = new Set(this.writtenByTriggers.flatMap(({ table, insert }) => (insert ? [] : table)))

@@ -3,8 +3,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { keyOfTenant } from '../db/keys.ts'
-import { quoteText } from '../db/quoting.ts'
-import { OUR_COLUMN } from '../stored/sql/child-sql.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
 import { Analyzer } from './analyzer.ts'
@@ -37,9 +35,6 @@ const SCHEMA = `
   create table badges (t int, clerk varchar(9) not null references clerks, other varchar(9) references clerks);
   create table alerts (t int, person int, cart int references carts);
   create table overrides (t int, clerk varchar(9) references clerks);
-  ${Object.keys(CHILDREN)
-    .map((name) => `comment on column ${name}.t is ${quoteText(OUR_COLUMN)}`)
-    .join(';')};
   insert into scopes values (5, 6), (77, 77), (8, 5), (8, 77);
   insert into orgs values (5, true, 'five'), (77, false, 'far');
   insert into carts values (5, 5, true), (6, 5, true), (77, 77, false);
@@ -52,7 +47,7 @@ const SCHEMA = `
   insert into logs values (1, 5, 5, 'a5'), (2, 5, 77, 'a77'), (3, 77, 5, 'a5'), (4, 5, null, null), (5, 5, null, 'all');
   insert into addresses values (1, 5, 5, null), (2, 5, null, 5), (3, 77, null, 77);
   insert into deputies values (5, 'a5', 'b5'), (77, 'all', 'a77');
-  insert into badges values (5, 'a5'), (null, 'all'), (77, 'a77');
+  insert into badges values (5, 'a5'), (null, 'all'), (77, 'all'), (77, 'a77');
   insert into overrides values (77, 'all')`
 const TENANT_TABLES = 'carts bills folders visits shares clerks profiles logs'.split(' ')
 const TABLES = {
@@ -106,14 +101,16 @@ const PINS = casesOf(`
   select from carts where t = 5 and id in (select a.cart from bills b left join addresses a on a.bill = b.id) => pinned 5
   select from carts where t = 5 and id not in (select a.cart from bills b left join addresses a on a.bill = b.id) => open
   select from carts where t = 5 and id in (select a.cart from bills b full join addresses a on a.bill = b.id) => open
-  select from clerks c join badges b on b.clerk = c.id where c.id = 'a5' => keyed clerks(a5)
+  select from clerks c join badges b on b.clerk = c.id where c.id = 'a5' => keyed clerks(a5)!
+  select from badges where clerk = 'all' => keyed clerks(all)!
   select from badges where other = 'a5' => open
+  with u as (update badges set clerk = 'a77' where t = 5 returning t) select from u join carts using (t) => open
   select from overrides where clerk = 'a5' => keyed clerks(a5)!
   select from deputies where chief = 'a5' => keyed clerks(a5)!
   select from deputies d join clerks c on c.id = d.chief where c.t = 5 for update => pinned 5
-  select from deputies d join badges b on b.clerk = d.chief where b.t = 5 => pinned 5
+  select from deputies d join badges b on b.clerk = d.chief where b.t = 5 => open
   select from deputies d join clerks c on c.id = d.deputy where d.chief = 'a5' for update of d => keyed clerks(a5)!
-  select from deputies d join clerks c on c.id = d.deputy join badges b on b.clerk = c.id where d.t = 5 => pinned 5
+  select from deputies d join clerks c on c.id = d.deputy join badges b on b.clerk = c.id where d.t = 5 => open
   select from deputies d join clerks c on c.id = d.deputy where d.t = 5 for update => open
   update clerks c set t = t from deputies d where c.id = d.deputy and d.t = 5 => open
   select c.xmin from deputies d join clerks c on c.id = d.deputy where d.t = 5 => open
@@ -174,7 +171,8 @@ const PROBES = casesOf(`
   select t from profiles where clerk = 'all' => asked
   select id from clerks where t = 5 or t is null => local
   select c.id from logs l join clerks c on c.id = l.clerk where l.id = 5 => local
-  select b.clerk from clerks c join badges b on b.clerk = c.id where c.t = 5 or c.t is null => local
+  select b.clerk from clerks c join badges b on b.clerk = c.id where c.t = 5 or c.t is null => far
+  select t from badges where clerk = 'all' => far
   select d.t from clerks c join deputies d on d.chief = c.id where c.t = 5 or c.t is null => far
   select o.t from badges b join overrides o using (clerk) where b.t is null => far
   select t from addresses where bill = 6 => local

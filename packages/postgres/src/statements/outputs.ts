@@ -139,8 +139,9 @@ export function outputsOfTargets(
 export function outputsOfUpdate({ targetList, returningClause }: UpdateStmt, scope: Scope | undefined): Outputs {
   const use = scope?.items[0]?.uses[0]
   if (scope === undefined || use === undefined) return NO_OUTPUTS
-  const { tenant, parents, hooks } = use.table
-  const namesTenant = ({ name = '' }: { name?: string }): boolean => name === tenant || parents.has(name)
+  const { tenant, parents, via, hooks } = use.table
+  const namesTenant = ({ name = '' }: { name?: string }): boolean =>
+    name === tenant || parents.has(name) || via.includes(name)
   if (targetsOf(targetList).some(namesTenant) || hooks.some(({ on }) => on.includes('update'))) return NO_OUTPUTS
   const { named, at } = outputsOfTargets(returningClause?.exprs, scope, undefined)
   const kept = (origin: Origin | undefined): Origin | undefined =>
