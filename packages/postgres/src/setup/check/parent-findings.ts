@@ -1,7 +1,7 @@
 import { counted } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { formatTable, quoteTable } from '../../db/quoting.ts'
+import { formatTable, quoteTable, shellWord } from '../../db/quoting.ts'
 import { viaColumns } from '../../db/tables-file.ts'
 import { isSame } from '../catalog.ts'
 import type { ParentKey, Relation, Sharded, Via } from '../catalog.ts'
@@ -112,5 +112,3 @@ const changeCommand = (keyspace: string, table: Sharded, parents: Parents): stri
   ['meridian schema kind', keyspace, shellWord(formatTable(table)), '--to tenant']
     .concat(parents.map(({ column }) => `--via ${shellWord(column)}`))
     .join(' ')
-
-const shellWord = (text: string): string => (/^[\w.]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`)
