@@ -151,7 +151,3 @@ function referenceWarnings(references: GlobalReferences | undefined): string[] {
         ]),
   ]
 }
-
-export { referenceWarnings, sumReferences }
-export const findGlobalReferences = async (...given: Parameters<typeof findGlobalRows>): Promise<GlobalReferences[]> =>
-  (await findGlobalRows(...given)).flatMap((each) => each?.globalReferences ?? [])
