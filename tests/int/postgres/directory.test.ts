@@ -70,6 +70,9 @@ it('names the directory tables and their columns, before and after a restriction
       { table: 'teams', columns: ['tenant', 'id', 'name'] },
     ],
   }
+  const forecast = JSON.parse(await regions.command('tenant restrict shop/61 --to eu --dry-run --json', [0, 6]))
+  expect([forecast.directory, forecast.globalReferences]).toEqual([directory, null])
+  expect(forecast.warnings).toContainEqual(expect.stringMatching(/directory table seats .* in us: team, person$/))
   await restrictTenants(regions, { us: 60, eu: 61 })
 
   expect(JSON.parse(await regions.command('residency report --restricted --json'))).toMatchObject({
@@ -99,6 +102,9 @@ it("lets a global row refer to a restricted tenant's row, from any region", asyn
     { count: '4', max: 2 },
   ])
   await expect(eu.query('delete from events where tenant = 61')).rejects.toMatchObject({ code: '23503' })
+
+  const direct = await regions.us.database.session()
+  await expect(direct.query(`insert into domains values ('direct', 611)`)).rejects.toMatchObject({ code: '0A000' })
 
   await eu.query('insert into events values (61, 612)')
   await us.query('insert into stars values (1, 612)')
@@ -132,6 +138,13 @@ it.each(['read committed', 'repeatable read'])(
     await regions.eu.sql('delete from events where id = 613')
   },
 )
+
+it("lets the script of a lost transaction write a referenced table, although other tenants' rows are absent", async () => {
+  const replay = (operation: string, sql: string) =>
+    regions.eu.sql(`select meridian.replay('events', '${operation}', '{61}'); ${sql}`)
+  await replay('update', 'update events set team = 611 where id = 611')
+  await expect(replay('delete', 'delete from events where id = 611')).rejects.toThrow('domains_event_fkey')
+})
 
 it('verify finds a global row whose parent no owner has', async () => {
   await regions.eu.sql('insert into events values (61, 614)')

@@ -16,7 +16,7 @@ const EVENTS = { find_parents: 'insert or update', await_references: 'update or 
 
 const MISSING = `select distinct nspname as schema, relname as name, action
   from ${KEYS_TO_TENANTS},
-    lateral (values (child.relation, 'find_parents'), (target.relation, 'await_references')) wanted (relation, action)
+    lateral (values (child.relation, 'find_parents'), (referenced.relation, 'await_references')) wanted (relation, action)
     join pg_class c on c.oid = wanted.relation join pg_namespace n on n.oid = relnamespace
   where (select complete from meridian.installation)
     and not exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.' || action))`

@@ -36,8 +36,8 @@ const ROOT = 'coalesce(pg_partition_root(tg_relid), tg_relid)'
 export const KEYS_TO_TENANTS = `pg_constraint fk
       join meridian.listed_table child on child.relation = conrelid and child.tenant_column = '${NO_TENANT}'
         and contype = 'f' and conparentid = 0 and ${isEnforcedSql('fk')}
-      join meridian.listed_table target on target.relation = coalesce(pg_partition_root(confrelid), confrelid)
-        and target.tenant_column <> '${NO_TENANT}'`
+      join meridian.listed_table referenced on referenced.relation = coalesce(pg_partition_root(confrelid), confrelid)
+        and referenced.tenant_column <> '${NO_TENANT}'`
 
 /** SQL for the lowest number of a tenant's block in `meridian.due_reference`. A block has room for each running transaction. */
 const BLOCK = 2 ** 31
@@ -68,7 +68,7 @@ create or replace function meridian.keys_to_tenants(root regclass) returns table
   language plpgsql stable as $$
 begin
   return query select conname, own, format('select jsonb_object(%L::text[], array[%s])', own, texts),
-      format('select true, p.%I::text from %s p where %s', target.tenant_column, confrelid::regclass, matches)
+      format('select true, p.%I::text from %s p where %s', referenced.tenant_column, confrelid::regclass, matches)
     from ${KEYS_TO_TENANTS},
       lateral (select array_agg(c.attname::text) as own, string_agg(format('($1).%I::text collate "C"', c.attname), ', ') as texts,
           string_agg(format('p.%I operator(%s.%s) ($1 ->> %L)::%s', p.attname, oprnamespace::regnamespace, oprname, c.attname,
@@ -187,11 +187,11 @@ begin
   if current_setting('transaction_isolation') = 'read committed' then
     if not exists (select from meridian.due_reference) then return null; end if;
   end if;
-  select format('select ($1).%I::text where %s', target.tenant_column,
+  select format('select ($1).%I::text where %s', referenced.tenant_column,
       string_agg(format('($1).%1$I::text collate "C" is distinct from ($2).%1$I::text', attname), ' or ')) into query
     from ${KEYS_TO_TENANTS}
       join pg_attribute on attrelid = confrelid and attnum = any(confkey)
-    where target.relation = root group by target.tenant_column;
+    where referenced.relation = root group by referenced.tenant_column;
   if query is not null then execute query into tenant using old, new; end if;
   while tenant is not null loop
     begin

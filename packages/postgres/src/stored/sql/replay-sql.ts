@@ -1,5 +1,6 @@
 import { homeTenant, NO_TENANT } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
+import { KEYS_TO_TENANTS, PARENT_TRIGGERS } from '../global/tenant-parents-sql.ts'
 import { HAS_GATE } from '../setting-values.ts'
 
 // A region failover can lose the old owner's last transactions. Meridian lists them as an SQL script, which an operator can
@@ -28,6 +29,8 @@ const HOME_TENANTS = (['bigint', 'uuid', 'text'] as const)
  * 3. `note_replica_write` has the table's new unique values reserved in all regions later, as the triggers for that do not fire.
  * 4. `meridian.admit` runs the fence for each tenant. An insert into a temporary table queues the checks at the commit:
  *    `replayed`, and `at_commit`, which checks the lease again if the fence has admitted anything (`HAS_GATE`).
+ * 5. A global table may refer to rows of tenants that this database lacks. Before the first write of a referenced table, it notes
+ *    these absent parents, so that `replayed` does not take them for deleted ones.
  *
  * `replayed` is the deferred trigger of that table. For each foreign key and each deferrable unique or exclusion constraint that the
  * operation can have broken, it builds and runs a query for a violating row. Where it can, it reads only the rows of these tenants.
@@ -46,6 +49,7 @@ declare
   mode text := 'R';
   again text;
   tenant text;
+  query text;
 begin
   set local datestyle = 'ISO'; set local intervalstyle = 'iso_8601'; set local timezone = 'UTC';
   set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C';
@@ -82,6 +86,19 @@ begin
     create constraint trigger fence after insert on pg_temp.meridian_replay initially deferred
       for each row when (${HAS_GATE}) execute function meridian.at_commit();
     alter table pg_temp.meridian_replay enable always trigger constraints, enable always trigger fence;
+    create temporary table meridian_absent (key oid, parent text) on commit drop;
+  end if;
+  if exists (select from pg_trigger where tgrelid = target and tgname = '${PARENT_TRIGGERS.await_references}')
+      and not exists (select from pg_temp.meridian_replay where relation = target) then
+    for query in select format('insert into pg_temp.meridian_absent select distinct %s, row(%s)::text from %s c where not exists (select from %s p where %s)',
+          fk.oid, string_agg(format('c.%I', c.attname), ', ' order by n), conrelid::regclass, confrelid::regclass,
+          string_agg(format('p.%I operator(%s.%s) c.%I', p.attname, oprnamespace::regnamespace, oprname, c.attname), ' and '))
+        from ${KEYS_TO_TENANTS}
+          cross join unnest(conkey, confkey, conpfeqop) with ordinality u (ours, theirs, equals, n) join pg_operator o on o.oid = equals
+          join pg_attribute c on (c.attrelid, c.attnum) = (conrelid, ours) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)
+        where referenced.relation = replay.target group by fk.oid, conrelid, confrelid loop
+      execute query;
+    end loop;
   end if;
   insert into pg_temp.meridian_replay select target, operation, tenants except table pg_temp.meridian_replay;
 end $$;
@@ -107,10 +124,11 @@ begin
           where to_regclass(skipped ->> 0) = conrelid and skipped ->> 1 = conname) loop
     -- A row whose age is not above 0 was written since this transaction began.
     if k.contype = 'f' and (k.has_new or k.has_gone) then
-      select format('select true from %s c where %s and (%L or age(c.xmin) <= 0) and num_nulls(%s) = 0 and not exists (select from %s p where %s %s)',
-          k.conrelid::regclass, k.of_tenants, k.has_gone, string_agg(format('c.%I', c.attname), ', '), k.confrelid::regclass,
+      select format('select true from %s c where %s and (%L or age(c.xmin) <= 0) and num_nulls(%s) = 0 and not exists (select from %s p where %s %s)
+            and not exists (select from pg_temp.meridian_absent a where a.key = %8$s and a.parent = row(%4$s)::text collate "C")',
+          k.conrelid::regclass, k.of_tenants, k.has_gone, string_agg(format('c.%I', c.attname), ', ' order by n), k.confrelid::regclass,
           string_agg(format('p.%I %s c.%I', p.attname, k.operators[n], c.attname), ' and '),
-          case when k.has_new and has_table_privilege(k.confrelid, 'update') then 'for key share' end)
+          case when k.has_new and has_table_privilege(k.confrelid, 'update') then 'for key share' end, k.oid)
         into query from generate_subscripts(k.conkey, 1) n
         join pg_attribute c on c.attrelid = k.conrelid and c.attnum = k.conkey[n]
         join pg_attribute p on p.attrelid = k.confrelid and p.attnum = k.confkey[n];
