@@ -53,11 +53,12 @@ beforeAll(async () => {
     create table labels (tenant bigint, mail int references mails, primary key (tenant, mail));
     create table cards (tenant bigint, code uuid references accounts (code), primary key (tenant, code));
     create table tasks (id bigint primary key, tenant bigint not null, queue int, due boolean not null default true);
+    create table notes (id bigint primary key, mail int references mails, task bigint references tasks, body text);
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
   ;({ regions, connect } = await startReading(stack, servers, {
     database: 'forwarding',
     schema,
-    tables: ['accounts', 'members', 'mails', 'labels', 'cards', 'tasks'],
+    tables: ['accounts', 'members', 'mails', 'labels', 'cards', 'tasks', { name: 'notes', via: ['mail', 'task'] }],
   }))
   ;[us, eu] = servers.map(({ port }) => port)
   await regions.us.sql(`update accounts set note = 'of ' || tenant`)
@@ -288,21 +289,24 @@ describe.each(['simple', 'extended', 'prepared'])('in the %s protocol', (protoco
   })
 })
 
-it('prepares the statements that a client has named since its last visit without a round trip of their own', async () => {
-  const { app, counter } = await countingProxy('us', 'counted')
-  let count = 0
-  const measure = async () => {
-    await app.query({ text: 'select 7', name: `local${++count}` })
-    counter.reset()
-    await app.query(TOTAL)
-    return counter.roundTrips
-  }
-  await expect.poll(measure, { interval: 1 }).toBe(1)
-  await app.query(`begin; update accounts set balance = balance where tenant = 57`)
-  expect((await app.query({ text: 'select 7', name: 'local1', rowMode: 'array' })).rows).toEqual([[7]])
+it('answers an EXECUTE in a failed transaction, also of a statement that was prepared since the last visit', async () => {
+  const app = await connect()
+  await app.query(TOTAL)
+  await app.query({ text: 'select 7', name: 'seven' })
+  await app.query('begin')
+  await app.query(TOTAL)
+  expect(await failure(app, 'select 1 / 0')).toMatch(/^22012/)
+  expect(await failure(app, 'execute seven')).toMatch(/^25P02/)
   await app.query('rollback')
-  await app.query(`set meridian.key = 57`)
-  expect(await one(app, `execute local${count}`)).toBe(7)
+})
+
+it("does not take the tenant of a refused child for that of its global parent, and miss the other's children", async () => {
+  const { app } = await countingProxy('eu', '')
+  await app.query('insert into mails values (31, null)')
+  await app.query('insert into tasks values (71, 1, 7, false)')
+  await app.query('insert into tasks values (72, 57, 7, false)')
+  for (const task of [71, 72]) await app.query(`insert into notes (id, mail, task) values (${task}, 31, ${task})`)
+  expect(await failure(app, `update notes set body = 'x' where mail = 31`)).toMatch(/^0A000 /)
 })
 
 it("keeps the client's unnamed statement when it has limited a worker to owned rows", async () => {

@@ -250,8 +250,10 @@ export class SessionRouter implements RouterView {
     if (copy?.view === undefined) return
     this.#transaction.noteRuns(statement, analysis, copy.view)
     if (this.write.note(analysis)) {
-      const { tenants, lookUps } = pending?.named ?? {}
-      this.#writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)
+      const { tenants, lookUps, openIf } = pending?.named ?? {}
+      // The children of a global row may have several tenants, so a refused one does not reveal the tenant of its parent.
+      const isRevealed = tenants?.length === 0 && lookUps?.length === 1 && openIf === undefined
+      this.#writing.push(isRevealed ? lookUps[0] : undefined)
     }
     // The checks of reads have one switch for sessions without a tenant, and one for those with a tenant.
     const areChecksOn = tenancy.current === undefined ? copy.view.isOn : copy.view.checksNamed === true
