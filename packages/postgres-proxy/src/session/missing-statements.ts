@@ -8,9 +8,7 @@ import type { SessionContext } from './context.ts'
 // When a session moves to another database, the proxy prepares its named statements there again. One that could not be
 // prepared is "missing", and is prepared when the client uses it. PostgreSQL does the same with a statement that has become
 // invalid: it may work again, as under another search path, and otherwise only its use fails. The unnamed statement is
-// left missing on purpose, which saves a round trip. So are the new statements of a session that returns to a database.
-
-const EXECUTE = /\bexecute\s*(?:"((?:[^"]|""){1,200})"|([\w$\x80-\xff]+))/gi
+// left missing on purpose, which saves a round trip.
 
 /** Sends the Parse of a missing statement that the client's current message uses. Returns false if the message has to wait. */
 export function prepareMissing(session: SessionContext): boolean {
@@ -27,12 +25,7 @@ export function prepareMissing(session: SessionContext): boolean {
   if (dropped === true) for (const name of missing.keys()) if (name !== '') missing.delete(name)
   if (missing.get('') !== session.watch.unnamed) missing.delete('')
   if (type === CLIENT.close || type === CLIENT.parse) forgetMissing(session, start)
-  // SQL's EXECUTE can run a statement that the protocol has prepared.
-  const executed = [...(statement?.sql ?? '').matchAll(EXECUTE)].map(([, quoted, bare = '']) =>
-    (quoted?.replaceAll('""', '"') ?? bare.toLowerCase()).slice(0, NAME_BYTES),
-  )
-  if (type !== CLIENT.bind && type !== CLIENT.describe && typeof dropped !== 'string' && executed.length === 0)
-    return true
+  if (type !== CLIENT.bind && type !== CLIENT.describe && typeof dropped !== 'string') return true
   if (start === undefined) return false
   const used =
     type === CLIENT.bind
@@ -40,9 +33,7 @@ export function prepareMissing(session: SessionContext): boolean {
       : type === CLIENT.describe
         ? targetOf(start)
         : undefined
-  const [name, next] = [...new Set([used, ...executed, dropped])]
-    .filter((each) => typeof each === 'string')
-    .filter((each) => missing.has(each))
+  const [name, next] = [used, dropped].filter((each) => typeof each === 'string').filter((each) => missing.has(each))
   const parse = name === undefined ? undefined : missing.get(name)
   if (name === undefined || parse === undefined) return true
   if (!session.isAnswered()) return session.block()
@@ -50,9 +41,7 @@ export function prepareMissing(session: SessionContext): boolean {
   session.receipt.notePreparation(parse)
   session.exchange.sent(CLIENT.parse)
   // DEALLOCATE needs only the name.
-  session.toServer.add(
-    name === used || executed.includes(name) ? (session.translation?.parse(parse) ?? parse) : parseStatement(name, ''),
-  )
+  session.toServer.add(name === used ? (session.translation?.parse(parse) ?? parse) : parseStatement(name, ''))
   // A missing statement may deallocate another, which is prepared once this Parse is answered.
   return next === undefined || session.isAnswered() || session.block()
 }

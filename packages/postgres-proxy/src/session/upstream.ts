@@ -334,11 +334,9 @@ export class Upstream {
     // The client rarely uses the unnamed statement again, so it is not restored now. Its Parse is sent with its next Bind, if
     // any.
     const deferred = settling.mayReturn && !settling.needsUnnamed ? watch.unnamed : undefined
-    const unnamed = deferred ? undefined : watch.unnamed
-    const ready = settling.mayReturn && unnamed === undefined ? withStatementsMissing(opened, state) : opened
-    const restored = await this.#restore(ready, state, unnamed, step)
+    const restored = await this.#restore(opened, state, deferred ? undefined : watch.unnamed, step)
     const { server, missing } = restored
-    this.lastMove = { hasRead: !hasRows && settling.known === undefined, hasRestored: restored !== ready }
+    this.lastMove = { hasRead: !hasRows && settling.known === undefined, hasRestored: restored !== opened }
     // The empty name is that of the unnamed statement. It is not carried over to the spare that the old connection becomes.
     this.missing.delete('')
     if (deferred !== undefined) missing.set('', deferred)
@@ -504,20 +502,6 @@ export class Upstream {
   #connect(address: string, step: Step): Promise<Spare> {
     return this.#spares.take(address, () => logIn(this.#options, address, step))
   }
-}
-
-/**
- * If a spare differs from the session only by the statements that the client has prepared since, returns it with those as missing.
- * They are then prepared together with their first use, so a driver that names its statements pays no round trip for them.
- */
-function withStatementsMissing(spare: Spare, state: SessionState): Spare {
-  const { server, had, missing } = spare
-  if (had === undefined || had.prepared.size >= state.prepared.size || !isDeepStrictEqual(had.settings, state.settings))
-    return spare
-  if (had.prepared.entries().some(([name, parse]) => state.prepared.get(name)?.equals(parse) !== true)) return spare
-  const added = state.prepared.entries().filter(([name]) => !had.prepared.has(name))
-  // A copy of the state, because `#restore` takes the same object as proof that the list of types is current too.
-  return { server, had: { ...state }, missing: new Map([...missing, ...added]) }
 }
 
 const ignore = (): undefined => undefined
