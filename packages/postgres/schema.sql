@@ -806,15 +806,15 @@ begin
   if current_setting('transaction_isolation') = 'read committed' then
     if not exists (select from meridian.due_reference) then return null; end if;
   end if;
-  select format('select ($1).%I::text where %s', target.tenant_column,
+  select format('select ($1).%I::text where %s', referenced.tenant_column,
       string_agg(format('($1).%1$I::text collate "C" is distinct from ($2).%1$I::text', attname), ' or ')) into query
     from pg_constraint fk
       join meridian.listed_table child on child.relation = conrelid and child.tenant_column = ''
         and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
-      join meridian.listed_table target on target.relation = coalesce(pg_partition_root(confrelid), confrelid)
-        and target.tenant_column <> ''
+      join meridian.listed_table referenced on referenced.relation = coalesce(pg_partition_root(confrelid), confrelid)
+        and referenced.tenant_column <> ''
       join pg_attribute on attrelid = confrelid and attnum = any(confkey)
-    where target.relation = root group by target.tenant_column;
+    where referenced.relation = root group by referenced.tenant_column;
   if query is not null then execute query into tenant using old, new; end if;
   while tenant is not null loop
     begin
@@ -2688,12 +2688,12 @@ CREATE FUNCTION meridian.keys_to_tenants(root regclass) RETURNS TABLE(name name,
     AS $_$
 begin
   return query select conname, own, format('select jsonb_object(%L::text[], array[%s])', own, texts),
-      format('select true, p.%I::text from %s p where %s', target.tenant_column, confrelid::regclass, matches)
+      format('select true, p.%I::text from %s p where %s', referenced.tenant_column, confrelid::regclass, matches)
     from pg_constraint fk
       join meridian.listed_table child on child.relation = conrelid and child.tenant_column = ''
         and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
-      join meridian.listed_table target on target.relation = coalesce(pg_partition_root(confrelid), confrelid)
-        and target.tenant_column <> '',
+      join meridian.listed_table referenced on referenced.relation = coalesce(pg_partition_root(confrelid), confrelid)
+        and referenced.tenant_column <> '',
       lateral (select array_agg(c.attname::text) as own, string_agg(format('($1).%I::text collate "C"', c.attname), ', ') as texts,
           string_agg(format('p.%I operator(%s.%s) ($1 ->> %L)::%s', p.attname, oprnamespace::regnamespace, oprname, c.attname,
             format_type(c.atttypid, c.atttypmod)), ' and ') as matches
@@ -4052,6 +4052,7 @@ declare
   mode text := 'R';
   again text;
   tenant text;
+  query text;
 begin
   set local datestyle = 'ISO'; set local intervalstyle = 'iso_8601'; set local timezone = 'UTC';
   set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C';
@@ -4088,6 +4089,23 @@ begin
     create constraint trigger fence after insert on pg_temp.meridian_replay initially deferred
       for each row when (current_setting('meridian.gates', true) <> '') execute function meridian.at_commit();
     alter table pg_temp.meridian_replay enable always trigger constraints, enable always trigger fence;
+    create temporary table meridian_absent (key oid, parent text) on commit drop;
+  end if;
+  if exists (select from pg_trigger where tgrelid = target and tgname = 'Meridian_references')
+      and not exists (select from pg_temp.meridian_replay where relation = target) then
+    for query in select format('insert into pg_temp.meridian_absent select distinct %s, row(%s)::text from %s c where not exists (select from %s p where %s)',
+          fk.oid, string_agg(format('c.%I', c.attname), ', ' order by n), conrelid::regclass, confrelid::regclass,
+          string_agg(format('p.%I operator(%s.%s) c.%I', p.attname, oprnamespace::regnamespace, oprname, c.attname), ' and '))
+        from pg_constraint fk
+      join meridian.listed_table child on child.relation = conrelid and child.tenant_column = ''
+        and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
+      join meridian.listed_table referenced on referenced.relation = coalesce(pg_partition_root(confrelid), confrelid)
+        and referenced.tenant_column <> ''
+          cross join unnest(conkey, confkey, conpfeqop) with ordinality u (ours, theirs, equals, n) join pg_operator o on o.oid = equals
+          join pg_attribute c on (c.attrelid, c.attnum) = (conrelid, ours) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)
+        where referenced.relation = replay.target group by fk.oid, conrelid, confrelid loop
+      execute query;
+    end loop;
   end if;
   insert into pg_temp.meridian_replay select target, operation, tenants except table pg_temp.meridian_replay;
 end $$;
@@ -4128,10 +4146,11 @@ begin
           where to_regclass(skipped ->> 0) = conrelid and skipped ->> 1 = conname) loop
     -- A row whose age is not above 0 was written since this transaction began.
     if k.contype = 'f' and (k.has_new or k.has_gone) then
-      select format('select true from %s c where %s and (%L or age(c.xmin) <= 0) and num_nulls(%s) = 0 and not exists (select from %s p where %s %s)',
-          k.conrelid::regclass, k.of_tenants, k.has_gone, string_agg(format('c.%I', c.attname), ', '), k.confrelid::regclass,
+      select format('select true from %s c where %s and (%L or age(c.xmin) <= 0) and num_nulls(%s) = 0 and not exists (select from %s p where %s %s)
+            and not exists (select from pg_temp.meridian_absent a where a.key = %8$s and a.parent = row(%4$s)::text collate "C")',
+          k.conrelid::regclass, k.of_tenants, k.has_gone, string_agg(format('c.%I', c.attname), ', ' order by n), k.confrelid::regclass,
           string_agg(format('p.%I %s c.%I', p.attname, k.operators[n], c.attname), ' and '),
-          case when k.has_new and has_table_privilege(k.confrelid, 'update') then 'for key share' end)
+          case when k.has_new and has_table_privilege(k.confrelid, 'update') then 'for key share' end, k.oid)
         into query from generate_subscripts(k.conkey, 1) n
         join pg_attribute c on c.attrelid = k.conrelid and c.attnum = k.conkey[n]
         join pg_attribute p on p.attrelid = k.confrelid and p.attnum = k.confkey[n];
