@@ -4,6 +4,8 @@ import { tempDir } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { repeatErasures } from '../../../packages/cli/src/commands/tenant/repeat-erasures.ts'
 import { verify } from '../../../packages/postgres/src/index.ts'
+import { entriesWith } from '../../../packages/postgres/src/tenant-data/quarantine.ts'
+import { countDirectoryRows } from '../../../packages/postgres/src/tenant-data/tenant-rows.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { restrictTenants } from '../../support/restricted-tenants.ts'
@@ -18,12 +20,14 @@ const MORE = `
   create table seats (team int references teams, person bigint references people, primary key (team, person));
   create table events (tenant bigint not null references orgs, id int primary key, team int references teams);
   create table domains (host text primary key, event int references events, hits int);
+  create table links (id int primary key, event int references events, team int references teams);
   create table stars (id int primary key, event int references events on delete cascade, org bigint references orgs)`
 const DIRECTORY = [
   { name: 'orgs', column: 'id' },
   'teams',
   { name: 'seats', via: 'team' },
   { name: 'domains', via: 'event' },
+  { name: 'links', via: ['event', 'team'] },
 ]
 const rowsOfTenant = (id: number): string => `
   insert into orgs values (${id}, 'org ${id}'); insert into teams values (${id}, ${id}1, 'a ${id}'), (${id}, ${id}2, 'b ${id}');
@@ -65,6 +69,7 @@ it('names the directory tables and their columns, before and after a restriction
     regions: ['us'],
     tables: [
       { table: 'domains', columns: ['host', 'event', 'hits'] },
+      { table: 'links', columns: ['id', 'event', 'team'] },
       { table: 'orgs', columns: ['id', 'slug', 'loud'] },
       { table: 'seats', columns: ['team', 'person'] },
       { table: 'teams', columns: ['tenant', 'id', 'name'] },
@@ -154,6 +159,29 @@ it('verify finds a global row whose parent no owner has', async () => {
   await regions.us.sql(`delete from domains where host = 'lost'`)
 })
 
+it('does not give a row the tenant of its second parent where the first is absent', async () => {
+  const eu = await inEu()
+  await eu.query('insert into links values (1, 611, 601), (2, null, 601)')
+  const db = await regions.us.database.connect()
+  expect((await countDirectoryRows(db, '60')).get('links')).toBe(1)
+  await db.end()
+  await eu.query('delete from links')
+})
+
+it('finds lost directory rows that have only their key, or whose table is a tenant table now', async () => {
+  const db = await regions.eu.database.connect()
+  for (const [table, change, tenant] of [
+    ['teams', { operation: 'delete', key: { id: '5' } }, null],
+    ['events', { operation: 'insert', new: { tenant: '61', id: '5' } }, '61'],
+  ] as const) {
+    const document = JSON.stringify({ changes: [{ ...change, schema: 'public', table, tenant: '0' }] })
+    await db.query(`insert into meridian.lost values ('1.1', default, 1, 2, '7', 0, $1, '')`, [document])
+    expect([await entriesWith(db, tenant), await entriesWith(db, '60')]).toMatchObject([{ length: 1 }, []])
+    await db.query('delete from meridian.lost')
+  }
+  await db.end()
+})
+
 it.each([60, 61])('exports and restores the directory rows of tenant %d', async (id) => {
   const owner = id === 60 ? regions.us : regions.eu
   const [good, original] = [join(folder, String(id)), await directoryIn(regions.us)]
@@ -229,11 +257,18 @@ it('erases the directory rows everywhere, and again after a restore of the datab
   await (await inEu()).query(`insert into orgs values (61, 'back')`)
   await eu.sql('insert into events values (61, 611)')
   await (await inEu()).query(`insert into domains values ('back', 611)`)
+  // The backup of `eu` is older: in it, tenant 61 still has a team whose id has since passed to tenant 59.
+  await eu.sql(
+    'begin; set local session_replication_role = replica; update teams set tenant = 61 where id = 592; commit',
+  )
   for (const { sql } of regions.sites) await sql('delete from meridian.erased_tenant')
   const client = stack.use(
     new MeridianClient({ servers: [regions.serverOf('us')], region: 'us', bus: regions.bus, name: 'test' }),
   )
   const databases = await Promise.all(regions.sites.map(({ database }) => database.connect()))
   expect(await repeatErasures(client, 'shop', databases, {})).toMatchObject([{ tenant: '61' }])
-  expect([await directoryIn(us), await directoryIn(eu)]).toEqual([others, others])
+  expect([await directoryIn(us), await directoryIn(eu)]).toEqual([
+    others,
+    others.filter((row) => !row.includes(',592,')),
+  ])
 })

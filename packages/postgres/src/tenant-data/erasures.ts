@@ -24,7 +24,7 @@ import {
   readDirectoryRows,
   readTenantTables,
 } from './tenant-rows.ts'
-import type { TenantTable } from './tenant-rows.ts'
+import type { DirectoryRows, TenantTable } from './tenant-rows.ts'
 
 // The steps of an erasure in one database, and their repetition after that database was restored from an earlier backup.
 
@@ -111,10 +111,13 @@ async function dueAmong(db: Database, erasures: readonly Erasure[]): Promise<Era
   )
 }
 
-/** SQL for a text that identifies the row `r` in every database. */
-function identityOf({ columns }: TenantTable): string {
-  const keys = columns.filter(({ isKey }) => isKey)
-  return `row(${columnList(keys.length > 0 ? keys : columns, 'r.')})::text collate "C"`
+/**
+ * SQL for a text that identifies the row `r` in every database. It includes the columns that give the row its tenant, because the
+ * databases may be from different times, between which a key such as a host name has passed to another tenant.
+ */
+function identityOf({ columns, tenantColumn, via }: DirectoryRows): string {
+  const naming = columns.filter(({ name, isKey }) => isKey || name === tenantColumn || via.includes(name))
+  return `row(${columnList(columns.some(({ isKey }) => isKey) ? naming : columns, 'r.')})::text collate "C"`
 }
 
 /**
@@ -135,7 +138,7 @@ export async function repeatDirectoryErasures(
   const counts = new Map<string, number>()
   for (const [tenant, places] of Map.groupBy(due, (each) => each.tenant)) {
     const identities = new Map<string, Set<string>>()
-    const found: { db: Database; tables: TenantTable[]; count: number }[] = []
+    const found: { db: Database; tables: DirectoryRows[]; count: number }[] = []
     for (const { db } of places) {
       const tables = await readDirectoryRows(db, tenant)
       let count = 0
@@ -156,7 +159,10 @@ export async function repeatDirectoryErasures(
     for (const { db, tables } of found.toSorted((a, b) => a.count - b.count)) {
       const named = tables.map((table) => {
         const list = [...(identities.get(table.name) ?? [])].map(quoteText).join()
-        return { ...table, condition: `${identityOf(table)} = any(array[${list}]::text[])` }
+        return {
+          ...table,
+          condition: `${identityOf(table)} = any(array[${list}]::text[]) and ${table.condition} is not false`,
+        }
       })
       await deleteDirectoryRows(db, named)
     }

@@ -5,6 +5,7 @@ import { keySql, NO_TENANT } from '../db/keys.ts'
 import { ownRowsOf } from '../db/own-rows.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
+import { viaColumns } from '../db/tables-file.ts'
 import { isSame } from '../setup/catalog.ts'
 import { readDirectory } from '../setup/children/find-directory.ts'
 import { exactly } from '../stored/fence/admit-sql.ts'
@@ -30,6 +31,8 @@ export interface TenantTable {
 /** One tenant's part of a directory table. `tenantColumn` is empty if its rows belong to the tenant of a parent row. */
 export interface DirectoryRows extends TenantTable {
   readonly listed: QualifiedName
+  /** The columns that refer to its parents. Empty if it has a tenant column. */
+  readonly via: readonly string[]
 }
 
 interface Column {
@@ -78,9 +81,11 @@ export async function readDirectoryRows(db: Database, tenant: string): Promise<D
   const [columns, literal] = [await readColumns(db, directory), `${quoteText(tenant)}::${keyType}`]
   return (await readDirectory(db, installation)).map(({ schema, name, tenantSql }) => {
     const listed = { schema, name }
-    const tenantColumn = directory.find((each) => isSame(each, listed))?.column ?? NO_TENANT
+    const entry = directory.find((each) => isSame(each, listed))
+    const tenantColumn = entry?.column ?? NO_TENANT
     return {
       listed,
+      via: viaColumns(entry ?? {}),
       name: formatTable(listed),
       table: quoteTable(listed),
       tenantColumn,

@@ -21,10 +21,14 @@ import { ofParents } from './tenant-of.ts'
 export interface Directory extends ReplicatedTable {
   /** Builds SQL for the tenant of the row with this alias. It reads the parents' rows, so the database must have them. */
   readonly tenantSql: (row: string) => string
+  /** Builds SQL that tests whether the tenant depends on a parent that this database lacks. `tenantSql` is then NULL. */
+  readonly isUnknownSql: (row: string) => string
   /** The directory tables and tenant tables that its `via` columns refer to. */
   readonly parents: readonly QualifiedName[]
 }
 
+type TenantSource = Pick<Directory, 'tenantSql' | 'isUnknownSql'>
+type Link = ParentKey & TenantSource
 type Lists = Pick<Tables, 'tables' | 'directory'> & { readonly keyType?: KeyType | undefined }
 
 /**
@@ -65,9 +69,9 @@ export async function findDirectory(
       if ('severity' in sharded) return refuse(sharded.message)
       if (keyType !== undefined && sharded.keyType !== keyType)
         return refuse(`has a tenant of ${sharded.tenant.type}, but the keys are of ${keyType}. Name another "column".`)
-      return { ...table, tenantSql: ownColumn(column), parents: [] }
+      return { ...table, ...byColumn(column), parents: [] }
     }
-    const links: (ParentKey & Pick<Directory, 'tenantSql'> & { parent: QualifiedName })[] = []
+    const links: (Link & { parent: QualifiedName })[] = []
     const keys = keysTo<DirectoryTable>(relations, table, [...directory, ...tables])
     for (const via of viaColumns(listed)) {
       const { key, target } = keys.find((each) => each.key.columns.includes(via)) ?? {}
@@ -77,20 +81,19 @@ export async function findDirectory(
         )
       if (path.includes(target))
         return refuse(`is its own parent by ${via}. Name a foreign key that leads to a table with a tenant column.`)
-      const parent = directory.includes(target)
-        ? await find(target, path)
-        : { tenantSql: ownColumn(target.column ?? '') }
+      const parent = directory.includes(target) ? await find(target, path) : byColumn(target.column ?? '')
       if ('severity' in parent) return refuse(`gets its tenant from ${formatTable(target)}, which is refused.`)
       const { schema, name } = target
       links.push({
         ...(await readParentKey(db, table, via, key)),
         tenantSql: parent.tenantSql,
+        isUnknownSql: parent.isUnknownSql,
         parent: { schema, name },
       })
     }
     return {
       ...table,
-      tenantSql: (row) => ofParents(links, row, ({ tenantSql }, parent) => tenantSql(parent)),
+      ...byParents(links),
       parents: links.map(({ parent }) => parent),
     }
   }
@@ -98,7 +101,36 @@ export async function findDirectory(
   return [...found.values()]
 }
 
-const ownColumn =
-  (column: string) =>
-  (row: string): string =>
-    `${row}.${quoteName(column)}`
+const byColumn = (column: string): TenantSource => ({
+  tenantSql: (row) => `${row}.${quoteName(column)}`,
+  isUnknownSql: () => 'false',
+})
+
+/**
+ * The first parent that has a tenant gives it. A parent that this database lacks ends the search: it may belong to a tenant of
+ * another region, and the row would otherwise be exported and erased with the tenant of its next parent.
+ */
+function byParents(links: readonly Link[]): TenantSource {
+  const tenantBy = (link: Link, row: string): string =>
+    ofParents([link], row, ({ tenantSql }, parent) => tenantSql(parent))
+  const isUnknownBy = (link: Link, row: string): string => {
+    const columns = link.key.columns.map((column) => `${row}.${quoteName(column)}`)
+    const isUnknown = ofParents([link], row, ({ isUnknownSql }, parent) => isUnknownSql(parent))
+    return `(num_nulls(${columns.join(', ')}) = 0 and ${isUnknown} is not false)`
+  }
+  return {
+    tenantSql: (row) =>
+      links.reduceRight(
+        (later, link) =>
+          later === ''
+            ? tenantBy(link, row)
+            : `coalesce(${tenantBy(link, row)}, case when not ${isUnknownBy(link, row)} then ${later} end)`,
+        '',
+      ),
+    isUnknownSql: (row) =>
+      links.reduceRight(
+        (later, link) => `(${tenantBy(link, row)} is null and (${isUnknownBy(link, row)} or ${later}))`,
+        'false',
+      ),
+  }
+}
