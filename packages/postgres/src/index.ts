@@ -82,7 +82,9 @@ export type { PostgresPrograms } from './db/local/programs.ts'
 export { parameterGrants } from './db/providers.ts'
 export { formatTable, quoteName, quoteTable, quoteText } from './db/quoting.ts'
 export type { QualifiedName } from './db/quoting.ts'
-export { tablesFile, viaColumns, viaOf } from './db/tables-file.ts'
+export { tablesFile } from './db/tables-file.ts'
+/** @internal */
+export { viaColumns, viaOf } from './db/tables-file.ts'
 export type { ShardedTable, Tables } from './db/tables-file.ts'
 /** @internal */
 export type { DirectoryTable } from './db/tables-file.ts'

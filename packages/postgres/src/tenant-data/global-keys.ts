@@ -3,8 +3,8 @@ import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { NO_TENANT } from '../db/keys.ts'
 import { formatTable, quoteName } from '../db/quoting.ts'
-import { isGlobalRowOf, joinOf, ownColumnsOf, readListedKeys } from '../tenants/foreign-keys.ts'
-import type { ListedKey } from '../tenants/foreign-keys.ts'
+import { isGlobalRowOf, joinOf, ownColumnsOf, readListedKeys } from '../stored/foreign-keys.ts'
+import type { ListedKey } from '../stored/foreign-keys.ts'
 import type { TenantTable } from './tenant-rows.ts'
 
 // Checks the foreign keys that `meridian.replay` cannot judge in one database: those from global tables to tenant tables, and

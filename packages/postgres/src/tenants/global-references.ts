@@ -5,8 +5,8 @@ import { rangeIndexSql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { ownRowsOf } from '../db/own-rows.ts'
 import { formatTable, quoteName } from '../db/quoting.ts'
-import { isGlobalRowOf, joinOf, leadsToTenants, readListedKeys } from './foreign-keys.ts'
-import type { ListedKey } from './foreign-keys.ts'
+import { isGlobalRowOf, joinOf, leadsToTenants, readListedKeys } from '../stored/foreign-keys.ts'
+import type { ListedKey } from '../stored/foreign-keys.ts'
 
 // Counts the global rows that refer to the rows of tenants. Every region has these rows, and they stay when their tenant is
 // restricted or erased, although they may be its data.

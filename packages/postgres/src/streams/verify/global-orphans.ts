@@ -13,8 +13,8 @@ import { formatRow, namingColumns, textsSql } from '../../setup/check/unique-rul
 import { hasHome } from '../../stored/home-keys.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { GID_PREFIX } from '../../stored/mixed/protocol.ts'
-import { isGlobalRowOf, joinOf, leadsToTenants, ownColumnsOf, readListedKeys } from '../../tenants/foreign-keys.ts'
-import type { ListedKey } from '../../tenants/foreign-keys.ts'
+import { isGlobalRowOf, joinOf, leadsToTenants, ownColumnsOf, readListedKeys } from '../../stored/foreign-keys.ts'
+import type { ListedKey } from '../../stored/foreign-keys.ts'
 import type { Orphan } from './orphans.ts'
 
 // Part of `meridian postgres verify`: finds global rows that refer to a tenant's row which its owner lacks. No single database

@@ -3,7 +3,7 @@ import type { Database } from '../db/connection.ts'
 import { NO_TENANT } from '../db/keys.ts'
 import { quoteName } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
-import { isEnforcedSql } from '../stored/global/key-sql.ts'
+import { isEnforcedSql } from './global/key-sql.ts'
 
 // Reads the foreign keys between replicated tables. PostgreSQL checks a key within one database, so whoever asks about rows
 // that lie in two databases builds the queries from these parts.
