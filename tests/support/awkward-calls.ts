@@ -7,7 +7,7 @@ import { varint } from './garbage-calls.ts'
 
 /** A call that takes longer has got past its checks and waits for something, ms. */
 const CALL_MS_MAX = 250
-const [FIELD_NUMBER_MAX, DEPTH_MAX] = [100, 4]
+const [FIELD_NUMBER_MAX, DEPTH_MAX] = [100, 6]
 const MARK = 'MARK'
 
 /** Both alignments, so that a cut at any length falls inside an emoji of one of them. */
