@@ -539,7 +539,7 @@ describe('a long session', () => {
 
 describe('with the checks on', () => {
   const manual = readFileSync(new URL('../../../docs/postgres/deletes-and-jobs.md', import.meta.url), 'utf8')
-  const [refused = '', worker = '', regional = ''] = Array.from(
+  const [refused = '', , worker = '', regional = ''] = Array.from(
     manual.slice(manual.indexOf('## Job queues')).matchAll(/```sql\n([^`]+)/g),
     ([, sql = '']) => sql.replace('42', '100').replaceAll('outbox', 'notes').replaceAll('tenant_id', 'tenant'),
   )
