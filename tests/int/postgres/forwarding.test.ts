@@ -266,7 +266,7 @@ describe.each(['simple', 'extended', 'prepared'])('in the %s protocol', (protoco
       for (const text of [...texts, ...texts]) await send(app, text)
       return counter.roundTrips / 2
     }
-    await expect.poll(measure, { interval: 1, timeout: 100_000 }).toBe(roundTrips)
+    await expect.poll(measure, { interval: 1 }).toBe(roundTrips)
   })
 
   it.each(['us', 'eu'] as const)('a worker in %s gets the jobs of both owners, each at its owner', async (site) => {
