@@ -1,7 +1,9 @@
 import { systemClock } from '@meridian/loop'
 import { changeKinds, MigrationLogin } from '@meridian/postgres/migrations'
+import { codeOf } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { AMPLE_PAUSE, startLoginRegions } from '../../support/postgres-login.ts'
+import { proxyOf } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { restrictTenants } from '../../support/restricted-tenants.ts'
 import { run } from '../../support/run-command.ts'
@@ -28,7 +30,7 @@ describe('schema kind', () => {
   let shop: Awaited<ReturnType<typeof startLoginRegions>>
   let created: readonly object[]
   beforeAll(async () => {
-    shop = await startLoginRegions({ servers })
+    shop = await startLoginRegions({ servers, database: 'kinds' })
     created = (await shop.migrate(SCHEMA)).tables
   }, 400_000)
   afterAll(() => shop?.[Symbol.asyncDispose]())
@@ -121,12 +123,28 @@ describe('schema kind', () => {
     }, 400_000)
 
     it('copies the rows that a database lacks, and deletes them on the way back', async () => {
+      await using stack = new AsyncDisposableStack()
+      const { connect } = await proxyOf(stack, shop.regions, 'us', 'kinds')
+      // One session runs in the proxy's own region, and one at the owner of its tenant.
+      const [plain, named, old] = [await connect(), await connect('shop', '-c meridian.key=11'), await connect()]
+      const counts = (): Promise<unknown[]> =>
+        Promise.all(
+          [named, plain].map((client) =>
+            client.query('select count(*)::int from members').then(({ rows }) => rows[0].count, codeOf),
+          ),
+        )
+      await old.query('begin isolation level repeatable read; select from users')
+
       expect(await refusalOf('members grants --to global')).toContain('use --to directory')
       expect(await kind('members grants --to directory')).toMatchObject({ copiedTo: { length: 2 } })
       expect(await ids('members')).toEqual(['1 2 11 12', '1 2 11 12'])
       expect(await ids('grants')).toEqual(['1 2 11 12 21', '1 2 11 12 21'])
+      await expect(old.query('select count(*) from members')).rejects.toMatchObject({ code: '40001' })
+      await shop.regions.until('the proxy reads the directory', async () => (await counts()).join() === '4,4')
       await shop.regions.us.sql('insert into grants values (22, 12)')
       expect(await kind('members grants --to tenant')).toMatchObject({ deletedFrom: { length: 2 } })
+      // No database has all rows now, so any count would be wrong.
+      expect(await counts()).toEqual(['0A000', '0A000'])
       expect(await ids('members')).toEqual(['1 2 11', '1 11 12'])
       expect(await ids('grants')).toEqual(['1 2 11 21', '1 11 12 21 22'])
     })
@@ -140,6 +158,8 @@ describe('schema kind', () => {
       )
       expect(await ids('addresses')).toEqual(['0 2 12 99', '0 2 12 99'])
       await us.sql('delete from addresses where id = 99')
+      for (const { sql } of shop.regions.sites)
+        await shop.regions.until('the delete is over', async () => (await sql('table meridian.tombstone')).length === 0)
     })
 
     it('gives global rows and their children the tenant of a second parent', async () => {
