@@ -158,8 +158,11 @@ describe('schema kind', () => {
       )
       expect(await ids('addresses')).toEqual(['0 2 12 99', '0 2 12 99'])
       await us.sql('delete from addresses where id = 99')
-      for (const { sql } of shop.regions.sites)
-        await shop.regions.until('the delete is over', async () => (await sql('table meridian.tombstone')).length === 0)
+      for (const site of shop.regions.sites)
+        await shop.regions.until(
+          'the delete is over',
+          async () => (await site.sql('table meridian.tombstone')).length === 0,
+        )
     })
 
     it('gives global rows and their children the tenant of a second parent', async () => {
