@@ -224,7 +224,7 @@ it('inspect ranks the statements that would break, and says what it cannot see',
     `begin; savepoint s; insert into teams default values; insert into checks (team_id) values (1); commit`,
   )
   await app.query('select * from flips f join checks c on c.id = f.check_id where c.team_id = $1', [1])
-  await app.query('select * from flips where processed is null limit 1 for update skip locked')
+  await app.query('select * from flips where processed is null limit 1 for update')
   await app.query(`update checks set team_id = 1, name = 'secret' where id = 1 /* secret */`)
   await app.query(`delete from flips where processed < now() - interval '1 day'`)
   for (const [calls, query] of [
@@ -248,7 +248,7 @@ it('inspect ranks the statements that would break, and says what it cannot see',
     'Refused after the first move: 2 statements',
     '       1  delete from flips where processed < now() - interval ?',
     '          if its rows have two owners: it does not confine flips to a tenant, by its parent or by a key',
-    '       1  select * from flips where processed is null limit ? for update skip locked',
+    '       1  select * from flips where processed is null limit ? for update',
     '          it locks rows, and does not confine flips to a tenant, by its parent or by a key',
     'Refused after a restriction, and waiting while a region is down: 1 statement',
     '       1  delete from flips where processed < now() - interval ?',
