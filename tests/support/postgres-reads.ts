@@ -25,7 +25,7 @@ export async function startReading(
   {
     standbys,
     ...options
-  }: Partial<Pick<RegionsOptions, 'database' | 'agent' | 'schema' | 'tables' | 'global' | 'directory'>> & {
+  }: Partial<Pick<RegionsOptions, 'database' | 'agent' | 'schema' | 'tables' | 'global' | 'directory' | 'timing'>> & {
     readonly standbys?: readonly Name[]
   } = {},
 ) {

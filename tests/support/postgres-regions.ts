@@ -62,6 +62,7 @@ export interface RegionsOptions {
   /** What the region servers call themselves. Its format is the cluster version. */
   readonly release?: Release
   readonly unfollowGraceMs?: number
+  readonly timing?: Partial<ProcessConfig['timing']>
   readonly agent?: (name: Name) => Partial<PostgresAgentConfig>
 }
 
@@ -396,7 +397,7 @@ async function startControlPlane(
   stack: AsyncDisposableStack,
   logger: (name: string) => Logger,
   broken: string[],
-  { release = RELEASE, unfollowGraceMs = UNFOLLOW_GRACE_MS }: RegionsOptions,
+  { release = RELEASE, unfollowGraceMs = UNFOLLOW_GRACE_MS, timing }: RegionsOptions,
 ) {
   const { path } = stack.use(await tempDir('postgres-regions-'))
   const addresses = new Map<Name, string>()
@@ -427,7 +428,7 @@ async function startControlPlane(
       regions: NAMES.map((id) => ({ id: regionId(id), displayName: id, servers: [addressOf(id)] })),
       servers: [place],
       nodes: [],
-      timing: DEFAULT_TIMING,
+      timing: { ...DEFAULT_TIMING, ...timing },
       moratorium: false,
       leader: DEFAULT_LEADER_SETTINGS,
     }

@@ -58,6 +58,9 @@ beforeAll(async () => {
   ;({ regions, connect } = await startReading(stack, servers, {
     database: 'forwarding',
     schema,
+    // These tests have no fault that ends a lease. On a busy machine, the default of 6 s can end inside their transactions,
+    // because the servers and agents share one thread with the proxies and the clients.
+    timing: { nodeLeaseMs: 20_000, regionLeaseMs: 30_000 },
     tables: ['accounts', 'members', 'mails', 'labels', 'cards', 'tasks', { name: 'notes', via: ['mail', 'task'] }],
   }))
   ;[us, eu] = servers.map(({ port }) => port)
