@@ -21,7 +21,8 @@ const MORE = `
   create table events (tenant bigint not null references orgs, id int primary key, team int references teams);
   create table domains (host text primary key, event int references events, hits int);
   create table links (id int primary key, event int references events, team int references teams);
-  create table stars (id int primary key, event int references events on delete cascade, org bigint references orgs)`
+  create table stars (id int primary key, event int references events on delete cascade, org bigint references orgs,
+    target_type text, target_id int)`
 const DIRECTORY = [
   { name: 'orgs', column: 'id' },
   'teams',
@@ -78,6 +79,8 @@ it('names the directory tables and their columns, before and after a restriction
   const forecast = JSON.parse(await regions.command('tenant restrict shop/61 --to eu --dry-run --json', [0, 6]))
   expect([forecast.directory, forecast.globalReferences]).toEqual([directory, null])
   expect(forecast.warnings).toContainEqual(expect.stringMatching(/directory table seats .* in us: team, person$/))
+  const polymorphic = /may belong to restricted tenants, .*: stars.target_id$/m
+  expect(forecast.warnings).toContainEqual(expect.stringMatching(polymorphic))
   await restrictTenants(regions, { us: 60, eu: 61 })
 
   expect(JSON.parse(await regions.command('residency report --restricted --json'))).toMatchObject({
@@ -86,6 +89,8 @@ it('names the directory tables and their columns, before and after a restriction
   })
   const text = await regions.command('residency report --restricted')
   expect(text).toMatch(/directory: seats of shop is also in eu, us, with the columns team, person/)
+  expect(text).toMatch(/All rows of these tables of shop are in us, eu: .*people, seats, stars/)
+  expect(text).toMatch(polymorphic)
   expect(text).toMatch(/2 ranges with a rule: 2 met except for directory tables, 0 violated/)
   expect(text).not.toMatch(/\bmet\b(?! except)/)
   expect(await verified()).toEqual([])

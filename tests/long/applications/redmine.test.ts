@@ -158,8 +158,8 @@ const steps: readonly Step[] = [
     name: 'comment on an issue',
     async play(visit) {
       const path = `/issues/${visit.noted('first issue')}`
-      // Comments leave the region, so they lack the secret word. Their table has a polymorphic parent, and must be global.
-      await api(visit, 'PUT', path, { issue: { notes: `note ${visit.tag}` } })
+      // Comments leave the region, because their table has a polymorphic parent. The residency report must name it.
+      await api(visit, 'PUT', path, { issue: { notes: `${visit.secret} ${visit.tag}` } })
       const { issue } = await api<{ issue: { journals: { notes: string }[] } }>(
         visit,
         'GET',

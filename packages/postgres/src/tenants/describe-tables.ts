@@ -4,14 +4,17 @@ import type { Database } from '../db/connection.ts'
 import { NO_TENANT } from '../db/keys.ts'
 import { formatTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
+import { polymorphicColumn } from '../setup/inspect/known-tables.ts'
 import { unlistedTables } from '../setup/install/unlisted.ts'
 import { readInstallation } from '../stored/installation.ts'
 
 const UNLISTED_MAX = 100
 
+const COLUMNS = `array(select attname::text from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum) as columns`
+
 // A table's triggers show whether it admits global rows. Its column may allow NULL before `install` has updated the triggers.
 const WITH_GLOBAL_ROWS = `
-  select nspname as schema, relname as name, tenant_column = '${NO_TENANT}' as "isGlobal"
+  select nspname as schema, relname as name, tenant_column = '${NO_TENANT}' as "isGlobal", ${COLUMNS}
   from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
   where nspname <> 'meridian'
     and exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.at_global_commit'::regproc) order by 1, 2`
@@ -19,20 +22,28 @@ const WITH_GLOBAL_ROWS = `
 /**
  * Answers the control plane's request for the tables that have global rows: rows without a tenant, which every region
  * replicates. `global` tables have only such rows, and `nullable` tables have them where the tenant column is NULL.
- * `unlisted` tables are missing from the user's tables file, and are not replicated.
+ * `unlisted` tables are missing from the user's tables file, and are not replicated. `polymorphic` columns can tie a global row
+ * to a tenant without a foreign key.
  */
-export async function describeTables(db: Database): Promise<Pick<DescribeTablesResponse, 'tables' | 'unlisted'>> {
-  const found = await rows<QualifiedName & { isGlobal: boolean }>(db, WITH_GLOBAL_ROWS)
+export async function describeTables(
+  db: Database,
+): Promise<Pick<DescribeTablesResponse, 'tables' | 'unlisted' | 'polymorphic'>> {
+  const found = await rows<QualifiedName & { isGlobal: boolean; columns: string[] }>(db, WITH_GLOBAL_ROWS)
   const named = (wanted: boolean): string[] => found.filter(({ isGlobal }) => isGlobal === wanted).map(formatTable)
   return {
     tables: { global: named(true), nullable: named(false) },
+    polymorphic: found.flatMap((table) => {
+      const column = table.isGlobal
+        ? polymorphicColumn({ columns: table.columns.map((name) => ({ name })) })
+        : undefined
+      return column === undefined ? [] : `${formatTable(table)}.${column}`
+    }),
     unlisted: (await unlistedTables(db, await readInstallation(db))).slice(0, UNLISTED_MAX).map(formatTable),
   }
 }
 
 const DIRECTORY = `
-  select nspname as schema, relname as name,
-    array(select attname::text from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum) as columns
+  select nspname as schema, relname as name, ${COLUMNS}
   from pg_class c join pg_namespace n on n.oid = relnamespace
   where c.oid in (select relation from meridian.directory_table join meridian.listed_table using (relation) where tenant_column = '${NO_TENANT}')
   order by 1, 2`

@@ -11,9 +11,9 @@ import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RunBackupTask } from '../jobs/backup-storage.ts'
 import type { AskParts } from '../tenants/ask-owners.ts'
 import { backupHolders } from './backup-holders.ts'
-import { claimNotes } from './claimed-indexes.ts'
 import { findCopies, spanOf } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
+import { globalNotes } from './global-notes.ts'
 import { findGlobalRows } from './global-references.ts'
 import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
@@ -49,17 +49,17 @@ export function reportHandlers(
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
       const rest = all.filter((range) => isBehind(range, after) && !(restrictedOnly && !allowedRegions(range)))
       const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
-      const [answers, globalRows, claims] = await Promise.all([
+      const [answers, globalRows, notes] = await Promise.all([
         askRegions(server, ranges, signal),
         findGlobalRows(server, ranges, signal),
-        claimNotes(server, all, signal),
+        globalNotes(server, all, 'all', signal),
       ])
       unasked.push(...[...answers.values()].flatMap((answer) => answer.unasked))
       const last = ranges.at(-1)
       return {
         ranges: judgeResidency(ranges, answers, unasked, globalRows),
         unasked,
-        notRestricted: [...NOT_RESTRICTED, ...claims],
+        notRestricted: [...NOT_RESTRICTED, ...notes],
         nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),
       }
     },

@@ -33,7 +33,7 @@ import type { Outcome } from '../home/home-copies.ts'
 import { breakageOf } from '../home/mixed-writes.ts'
 import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
-import { claimNotes } from '../residency/claimed-indexes.ts'
+import { globalNotes } from '../residency/global-notes.ts'
 import { previewGlobalRows } from '../residency/global-references.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { brokenBy, refusalOf } from '../statements/broken-statements.ts'
@@ -206,12 +206,12 @@ async function preview(
   const restricted = isHome ? [] : await restrictedRanges(server, keyspace, goals)
   const breakage = breakageOf(server, checked, changing, signal)
   // `canCommitMixed` is no part of the response. Only `brokenBy` needs it, and gets it through `breakage`.
-  const [empty, { canCommitMixed: _, ...mixed }, statements, globalRows, claims, costs] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, statements, globalRows, notes, costs] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
     brokenBy(server, keyspace, checked.outcome, breakage, signal),
     previewGlobalRows(server, restricted, signal),
-    claimNotes(server, restricted, signal),
+    globalNotes(server, restricted, 'suspect', signal),
     validateOnly ? claimCosts(server, server.ownership.lookupLocal(keyspace, EMPTY_KEY), checked.outcome, signal) : [],
   ])
   const changes = described(changing, sitesOf(server.globalView.regions))
@@ -221,7 +221,7 @@ async function preview(
     ...mixed.warnings,
     ...statements.warnings,
     ...globalRows.warnings,
-    ...claims,
+    ...notes,
     ...costs,
   ]
   return { ...changes, ...mixed, ...statements, ...globalRows, obstacles, warnings }

@@ -114,11 +114,13 @@ export class TourLab {
   }
 
   /**
-   * Returns the tables that have a restricted tenant's rows outside its region, although `residency report` does not name them as directory tables.
+   * Returns the tables that have a restricted tenant's rows outside its region, although `residency report` does not name them as directory tables,
+   * or as tables with a polymorphic column.
    * A row counts by its tenant column, or in any table by the tenant's secret word.
    */
   async leaks(home: Region, key: string, secret: string): Promise<string[]> {
     const report = await this.command(['residency', 'report'], 'any')
+    const polymorphic = /can name a row of any table:.*/.exec(report)?.[0] ?? ''
     const leaks: string[] = []
     for (const region of REGIONS.filter((each) => each !== home)) {
       const all = await this.#query<{ schema: string; name: string }>(
@@ -132,7 +134,8 @@ export class TourLab {
         ),
       ].map(([name, rows]) => `select ${quoteText(name)} as name where exists (${rows})`)
       for (const { name } of await this.#query<{ name: string }>(region, searches.join(' union ')))
-        if (!report.includes(`directory: ${name} of `)) leaks.push(`${name} in ${region}`)
+        if (!report.includes(`directory: ${name} of `) && !polymorphic.includes(` ${name}.`))
+          leaks.push(`${name} in ${region}`)
     }
     return leaks
   }

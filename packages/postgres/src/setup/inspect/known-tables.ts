@@ -50,7 +50,7 @@ export const holdsFilesOrRecords = ({ name }: Relation): boolean => FILES_OR_REC
 export const isReferenceData = ({ name }: Relation): boolean => REFERENCE_DATA.test(snakeCase(name))
 
 /** The column that can refer to a row of any table, as `record_id` beside `record_type`. */
-export function polymorphicColumn({ columns }: Relation): string | undefined {
+export function polymorphicColumn({ columns }: { readonly columns: readonly { name: string }[] }): string | undefined {
   const names = new Set(columns.map(({ name }) => snakeCase(name)))
   return columns.find(({ name }) => {
     const [, stem] = /^(.+)_(?:(?:uu)?id|pk)$/.exec(snakeCase(name)) ?? []

@@ -267,7 +267,11 @@ export interface DescribeTablesResponse {
    * Set after a physical standby was promoted, until replication with the other regions works again: when the former
    * primary last wrote, ms since 1970.
    */
-  promotedWallMs?: number | undefined;
+  promotedWallMs?:
+    | number
+    | undefined;
+  /** The columns of global tables that can name a row of any table, such as "comments.record_id" beside "record_type". */
+  polymorphic: string[];
 }
 
 /** A use of `meridian postgres force-open`. Times are by the clock of the database. */
@@ -2329,7 +2333,15 @@ export const DescribeTablesRequest: MessageFns<DescribeTablesRequest> = {
 };
 
 function createBaseDescribeTablesResponse(): DescribeTablesResponse {
-  return { keyspace: "", tables: undefined, unlisted: [], breaches: [], forced: [], promotedWallMs: undefined };
+  return {
+    keyspace: "",
+    tables: undefined,
+    unlisted: [],
+    breaches: [],
+    forced: [],
+    promotedWallMs: undefined,
+    polymorphic: [],
+  };
 }
 
 export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
@@ -2351,6 +2363,9 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
     }
     if (message.promotedWallMs !== undefined) {
       writer.uint32(49).double(message.promotedWallMs);
+    }
+    for (const v of message.polymorphic) {
+      writer.uint32(58).string(v!);
     }
     return writer;
   },
@@ -2414,6 +2429,14 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
             }
 
             message.promotedWallMs = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.polymorphic.push(reader.string());
             continue;
           }
         }
