@@ -239,8 +239,6 @@ const miniflux: Tour = {
   steps,
   // Both jobs search the rows of all tenants.
   failing: {
-    moved: CLEAN_UP,
-    restricted: CLEAN_UP,
     'both restricted': CLEAN_UP,
     'cut off': [...CLEAN_UP, 'america: job: refresh the due feeds'],
   },

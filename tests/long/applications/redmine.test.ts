@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import { cp, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { it } from 'vitest'
@@ -242,6 +241,16 @@ const steps: readonly Step[] = [
   },
 ]
 
+/** By folder. Two instances share one, and start at the same time. */
+const copies = new Map<string, Promise<void>>()
+
+async function copyTo(folder: string): Promise<void> {
+  const filter = (path: string): boolean => !SYSTEM_LINKS.has(basename(path))
+  await cp(join(await unpacked(), 'usr/share/redmine'), folder, { recursive: true, filter })
+  await mkdir(join(folder, 'instances/default/config'), { recursive: true })
+  for (const [name, text] of Object.entries(CONFIGURATION)) await writeFile(join(folder, name), text)
+}
+
 const redmine: Tour = {
   name: 'redmine',
   version: VERSION,
@@ -255,12 +264,8 @@ const redmine: Tour = {
     return rubyEnvOf(root)
   },
   async configure({ url, folder }) {
-    if (!existsSync(join(folder, 'instances'))) {
-      const filter = (path: string): boolean => !SYSTEM_LINKS.has(basename(path))
-      await cp(join(await unpacked(), 'usr/share/redmine'), folder, { recursive: true, filter })
-      await mkdir(join(folder, 'instances/default/config'), { recursive: true })
-      for (const [name, text] of Object.entries(CONFIGURATION)) await writeFile(join(folder, name), text)
-    }
+    if (!copies.has(folder)) copies.set(folder, copyTo(folder))
+    await copies.get(folder)
     return {
       DATABASE_URL: url.href,
       RAILS_ENV: 'production',
