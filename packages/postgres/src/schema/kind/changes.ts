@@ -52,7 +52,7 @@ export function changesOf(listed: Tables, relations: readonly Relation[], reques
     const relation = named(relations, { schema, name })
     if (relation === undefined) throw refusal(`there is no table ${formatTable({ schema, name })}`)
     const from = kindIn(listed, relation)
-    // No residency report names a global table, so tenants' rows would be outside their regions unseen.
+    // A global table has no tenant column, so nothing could tell which of its rows belong to a restricted tenant.
     if (to === 'global' && from.kind !== 'global' && request.isRestricted === true)
       throw new MeridianError(
         'RESIDENCY_VIOLATION',
