@@ -123,12 +123,18 @@ export class TourLab {
     const polymorphic = /can name a row of any table:.*/.exec(report)?.[0] ?? ''
     const leaks: string[] = []
     for (const region of REGIONS.filter((each) => each !== home)) {
-      const all = await this.#query<{ schema: string; name: string }>(
+      const all = await this.#query<{ schema: string; name: string; columns: string[] }>(
         region,
-        `select schemaname as schema, tablename as name from pg_tables where schemaname !~ '^(pg_|information_schema$)'`,
+        `select table_schema as schema, table_name as name, array_agg(column_name::text) as columns
+         from information_schema.columns join pg_tables on (schemaname, tablename) = (table_schema, table_name)
+         where schemaname !~ '^(pg_|information_schema$)' group by 1, 2`,
+      )
+      // A child table has no tenant column while it is in the directory.
+      const withColumn = this.#tables.tables.filter((table) =>
+        all.some(({ name, columns }) => name === table.name && columns.includes(table.column)),
       )
       const searches = [
-        ...this.#tables.tables.map((table) => [table.name, rowsOf(table, key)] as const),
+        ...withColumn.map((table) => [table.name, rowsOf(table, key)] as const),
         ...all.map(
           (table) => [table.name, `select from ${quoteTable(table)} t where t::text ~ ${quoteText(secret)}`] as const,
         ),
