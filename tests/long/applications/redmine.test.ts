@@ -203,7 +203,15 @@ const steps: readonly Step[] = [
       return members(visit)
     },
   },
-  page('settings', (visit) => `${project(visit)}/settings`),
+  {
+    name: 'settings',
+    isPage: true,
+    // The page lists the saved queries without ORDER BY, and a copy may store them in another order.
+    play: async (visit) =>
+      contentOf(await visit.browser.get(`${project(visit)}/settings`))
+        .split(' ')
+        .toSorted(),
+  },
   {
     name: 'remove a member',
     async play(visit) {
