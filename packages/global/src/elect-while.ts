@@ -19,6 +19,16 @@ export function untilView(view: Changes, holds: () => boolean, signal: AbortSign
   })
 }
 
+/** Waits until the view has the present values of the records under the prefixes. @throws the reason of `signal` */
+export async function untilPayloads(
+  view: Pick<GlobalView, 'subscribe' | 'payloads'>,
+  prefixes: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  await untilView(view, () => prefixes.every((prefix) => view.payloads.isCurrent(prefix)), signal)
+  signal.throwIfAborted()
+}
+
 /**
  * Runs `duty` while this server is elected and there is work, until the signal of `campaign` aborts. Nobody campaigns without work.
  *

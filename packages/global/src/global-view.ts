@@ -11,12 +11,15 @@ import {
   EVENT_PREFIXES,
   EVERY_KEY,
   FIRST_CLUSTER_VERSION,
+  FOLLOWED_PREFIX,
   GlobalMap,
+  JOB_INPUT_PREFIX,
   JOB_PREFIX,
   JOURNAL_PREFIX,
   LAST_PLACEMENT_KEY,
   MEMBER_PREFIX,
   OPENING_PREFIX,
+  PAYLOAD_PREFIX,
   RANGE_PREFIX,
   rangeOfOpeningKey,
   rangesOverlap,
@@ -64,6 +67,8 @@ import { ENDLESS_PREFIX, endlessCodec, endlessKey } from './endless/endless-reco
 import { SYNCHRONOUS_PREFIX, synchronousCodec, synchronousKey } from './synchronous/synchronous-record.ts'
 import type { SynchronousRecord } from './synchronous/synchronous-record.ts'
 import { PREFERENCE_KEY } from './leader-placement/leader-preference.ts'
+import { PayloadView, isPayloadRecord } from './payload-view.ts'
+import { ERASURE_SECRET_KEY } from './restore/erasures.ts'
 import { PAUSE_KEY } from './takeover-pause/pause-record.ts'
 
 /** Prefixes that a mirror of G must follow for this view and for region leases. */
@@ -93,6 +98,9 @@ export const GLOBAL_MIRROR_PREFIXES = [
   SYNCHRONOUS_PREFIX,
   ENDLESS_PREFIX,
   ...EVENT_PREFIXES,
+  JOB_INPUT_PREFIX,
+  FOLLOWED_PREFIX,
+  ERASURE_SECRET_KEY,
   AUDIT_KEY,
 ] as const
 
@@ -102,6 +110,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
  */
 export class GlobalView implements Disposable {
   readonly #mirror: Mirror
+  readonly #payloads: PayloadView
   readonly #unsubscribe: () => void
   readonly #listeners = new Set<(ranges: readonly RangeId[]) => void>()
   readonly #map = new GlobalMap()
@@ -122,12 +131,13 @@ export class GlobalView implements Disposable {
 
   constructor(mirror: Mirror) {
     this.#mirror = mirror
+    this.#payloads = new PayloadView(mirror)
     this.#map.apply(mirror.list('/'))
-    this.#apply([...mirror.list('/')])
+    this.#apply(this.#payloads.afterGlobal([...mirror.list('/')]))
     this.#unsubscribe = mirror.subscribe((event: MirrorEvent) => {
       if (event.changes.length === 0) return
       const ranges = this.#map.apply(event.changes)
-      this.#apply(event.changes)
+      this.#apply(this.#payloads.afterGlobal(event.changes))
       for (const listener of this.#listeners) listener(ranges)
     })
   }
@@ -226,6 +236,24 @@ export class GlobalView implements Disposable {
     return this.#mirror
   }
 
+  /** @internal */
+  get payloads(): Pick<PayloadView, 'stored' | 'isCurrent' | 'subscribe'> {
+    return this.#payloads
+  }
+
+  /** Takes the values that belong to digests from the mirror of the region, until the result is disposed. @internal */
+  followPayloads(regional: Pick<Mirror, 'get' | 'subscribe'>): Disposable {
+    const apply = (): void => {
+      this.#apply(this.#payloads.afterRegional(regional))
+      for (const listener of this.#listeners) listener([])
+    }
+    apply()
+    const end = regional.subscribe(({ changes }) => {
+      if (changes.some(({ key }) => key.startsWith(PAYLOAD_PREFIX))) apply()
+    })
+    return { [Symbol.dispose]: end }
+  }
+
   range(id: RangeId): RangeDescriptor | undefined {
     return this.#map.range(id)
   }
@@ -245,9 +273,9 @@ export class GlobalView implements Disposable {
     return range.pool !== undefined && this.endlessKeys(range.owner, range.pool).some((it) => rangesOverlap(it, range))
   }
 
-  /** The stored record of a key, for its mod revision. */
+  /** The stored record of a key, for its mod revision. It has the value even if the global tier has only its digest. */
   record(key: string): StoreRecord | undefined {
-    return this.#mirror.get(key)
+    return isPayloadRecord(key) ? this.#payloads.get(key) : this.#mirror.get(key)
   }
 
   /** Calls `listener` after each change of anything that the mirror follows, with the ranges that came, changed or went. It must not throw. */

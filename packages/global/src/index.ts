@@ -123,3 +123,7 @@ export { stepsWith, works } from './membership/member-steps.ts'
 export type { MemberStep } from './membership/member-steps.ts'
 /** @internal */
 export { doMemberStep } from './membership/members.ts'
+/** @internal */
+export { untilPayloads } from './elect-while.ts'
+/** @internal */
+export { isPayloadRecord } from './payload-view.ts'

@@ -265,6 +265,10 @@ export const ACCESS: AccessTable = {
   TextService: {
     getTexts: { permission: 'map:read', processes: { ...servers, node: 'region' } },
   },
+  PayloadService: {
+    putPayload: { processes: servers },
+    getPayload: { processes: servers },
+  },
   FaultService: {
     startFault: { permission: 'drill:run' },
     renewFault: { permission: 'drill:run' },

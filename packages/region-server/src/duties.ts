@@ -43,7 +43,7 @@ export function startDuties(all: readonly Duties[], means: DutyMeans): void {
   const { globalStore, regionStore, clockKeeper, candidate, confinement, sideDuties, metrics, scope, elections } = means
   const unlessUnfit = (campaign: Loop): Loop => confinement.unlessConfined(clockKeeper.unlessDoubted(campaign))
   const elect =
-    (store: Tiers['globalStore'], role: string, kind: 'globalDuties' | 'regionalDuties'): Loop =>
+    (store: Tiers['regionStore'], role: string, kind: 'globalDuties' | 'regionalDuties'): Loop =>
     (signal) =>
       coordinate(store, { ...candidate, role, signal }, [
         async (_, ended) => metrics.elected(role, ended),

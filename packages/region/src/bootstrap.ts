@@ -6,6 +6,7 @@ import {
   encodeStoreIdentity,
   EVENT_PREFIXES,
   INCARNATION_KEY,
+  PAYLOAD_PREFIX,
   STAMP_KEY,
   STORE_IDENTITY_KEY,
 } from '@meridian/topology'
@@ -57,7 +58,7 @@ export async function beginStore(
 }
 
 /**
- * Deletes everything in E but its events, if it still has an incarnation below `next`. Its identity goes last, so an interrupted call can be
+ * Deletes everything in E but its events and payloads, if it still has an incarnation below `next`. Its identity goes last, so an interrupted call can be
  * repeated. Several servers may do it at once: none deletes what another has begun after it.
  */
 export async function emptyStore(store: Store, next: Incarnation, signal: AbortSignal): Promise<void> {
@@ -65,7 +66,7 @@ export async function emptyStore(store: Store, next: Incarnation, signal: AbortS
   if (held === undefined || decodeIncarnation(held.value) >= next) return
   const guards = [{ kind: 'mod-revision', key: INCARNATION_KEY, equals: held.modRevision }] as const
   const identity = [STORE_IDENTITY_KEY, INCARNATION_KEY]
-  const stays = (key: string): boolean => EVENT_PREFIXES.some((prefix) => key.startsWith(prefix))
+  const stays = (key: string): boolean => [...EVENT_PREFIXES, PAYLOAD_PREFIX].some((prefix) => key.startsWith(prefix))
   for (let isEmpty = false, committed = true; committed && !isEmpty;) {
     const { records } = await store.list('', { signal })
     const others = records.flatMap(({ key }) => (identity.includes(key) || stays(key) ? [] : [key]))

@@ -15,6 +15,7 @@ import {
   packedOf,
   PackedPage,
   PAGE_PREFIX,
+  PAYLOAD_PREFIX,
   pageOfPacked,
   RENEWALS_KEY,
   shardAt,
@@ -55,6 +56,7 @@ export const REGION_VIEW_PREFIXES = [
   BALANCE_KEY,
   AUDIT_KEY,
   ...EVENT_PREFIXES,
+  PAYLOAD_PREFIX,
 ] as const
 
 /** Pages read in one turn of the event loop. Each takes about 0.1 ms. */

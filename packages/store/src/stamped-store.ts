@@ -88,10 +88,10 @@ export class StampedStore implements Store {
   }
 
   #audited(txn: Txn): Txn {
-    const { operations, why } = txn
+    const { operations, audited = operations, why } = txn
     const auditor = this.#auditor
     if (auditor === undefined || operations.some(({ key }) => key === AUDIT_KEY)) return txn
-    const writes = operations.map((each) => ({
+    const writes = audited.map((each) => ({
       key: each.key,
       before: auditor.known(each.key)?.value,
       value: each.kind === 'put' ? each.value : undefined,

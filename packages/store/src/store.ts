@@ -76,6 +76,8 @@ export interface Txn {
   readonly onRefusalRead?: readonly string[]
   /** Why, for the audit log, if none of the records says it. */
   readonly why?: string | undefined
+  /** What the audit log describes in place of `operations`, if those store a change in another form or not at all. */
+  readonly audited?: readonly Operation[]
 }
 
 export type TxnOutcome =

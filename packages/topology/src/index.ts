@@ -432,3 +432,9 @@ export { peerObjection, unknownPeersText } from './nodes/unknown-peers.ts'
 export { transferWords } from './transfer-words.ts'
 /** @internal */
 export { TOPOLOGY_KEY } from './records/records.ts'
+/** @internal */
+export { FOLLOWED_PREFIX } from './records/records.ts'
+/** @internal */
+export { PAYLOAD_PREFIX, referencedDigest, referenceTo } from './records/payload.ts'
+/** @internal */
+export { PAYLOADS_VERSION } from './release.ts'

@@ -27,8 +27,9 @@ export interface Release {
  * - Format 5: PostgreSQL agents share their streams among ranges; events and the state of webhooks are in the regions' stores.
  * - Format 6: the global tier records which synchronous standby is in step, and only that one takes over by itself; a region's
  *   lease may have planned stops, and a range without a standby an endless lease.
+ * - Format 7: the global tier has only the digests of webhooks, notes and large values, and erased tenants by a keyed hash.
  */
-export const RELEASE: Release = { version: '0.8.0', format: 6, oldestFormat: 1 }
+export const RELEASE: Release = { version: '0.8.0', format: 7, oldestFormat: 1 }
 
 /** The cluster version from which on a shard can be cut in two, and two can be merged. */
 export const CUT_SHARDS_VERSION = 3
@@ -56,8 +57,11 @@ export const ENDLESS_LEASE_VERSION = 6
 /** The cluster version from which on stops can be planned. The next renewal of an older server would forget their leases. */
 export const PLANNED_STOP_VERSION = 6
 
+/** The cluster version from which on values leave the global tier. Older servers can read neither a digest nor a hashed erasure. */
+export const PAYLOADS_VERSION = 7
+
 /** The first version that writes each format, from format 1 on. */
-const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0']
+const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.8.0']
 
 /** Whether a version can run in a world with this cluster version, as far as this release knows. */
 export function canRun(version: string, clusterVersion: number): boolean {

@@ -258,6 +258,8 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       'FaultTargetService/applyFault',
       'HoldingService/findCopies',
       'MapService/getSnapshot',
+      'PayloadService/getPayload',
+      'PayloadService/putPayload',
       'ProcessService/endProcess',
       'ProcessService/getProcess',
       'RegionService/confirmSilence',

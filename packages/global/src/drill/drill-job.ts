@@ -1,4 +1,5 @@
 import { formatMs, jobKey, keyspaceName, operationId } from '@meridian/topology'
+import { untilPayloads } from '../elect-while.ts'
 import type { GlobalView } from '../global-view.ts'
 import type { JobKind, JobRun, JobStep } from '../job/job-kind.ts'
 import type { JobRecord } from '../job/job-record.ts'
@@ -65,6 +66,7 @@ export function drillKind(options: DrillJobOptions): JobKind {
       const job = await afterRunner(options, run)
       const { operation, requester } = job
       const order = orderOf(job)
+      await untilPayloads(view, [lastDrillKey(order.region)], run.signal)
       const end = lastDrillOf(view, order.region) ?? { verdict: 'abandoned' }
       const note = endText(end)
       const keyspace = keyspaceName(operation)

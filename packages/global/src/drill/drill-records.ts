@@ -5,7 +5,8 @@ import type { GlobalView } from '../global-view.ts'
 
 /** Also the prefix of the results. */
 export const DRILLS_KEY = '/drills'
-export const lastDrillKey = (region: RegionId): string => `${DRILLS_KEY}/${region}`
+export const LAST_DRILL_PREFIX = `${DRILLS_KEY}/`
+export const lastDrillKey = (region: RegionId): string => LAST_DRILL_PREFIX + region
 
 export interface DrillsRecord {
   readonly allowed: boolean

@@ -3,6 +3,8 @@ import { integer, optional, RecordCodec, text } from '@meridian/topology'
 
 /** The erased tenants of PostgreSQL. Nothing deletes these records: neither a restore, nor the deletion of their keyspace. */
 export const ERASED_PREFIX = '/erased/'
+/** The secret key of the hashes and the encryption of the erasures. */
+export const ERASURE_SECRET_KEY = '/erasure-secret'
 /** So many erasures fit into one transaction. */
 export const ERASURES_PER_CALL = 40
 

@@ -1,4 +1,4 @@
-import { beginRestore, decodeAccess, endRestore, restoreAccess, restoreRanges } from '@meridian/global'
+import { beginRestore, decodeAccess, endRestore, isPayloadRecord, restoreAccess, restoreRanges } from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import { formatTimestamp, parseTimestamp } from '@meridian/hlc'
 import type { HybridClock } from '@meridian/hlc'
@@ -6,7 +6,7 @@ import { toWireRecord } from '@meridian/protocol'
 import type { BackupServiceDefinition, WireRecord } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import { cutStore } from '@meridian/store'
-import type { Store } from '@meridian/store'
+import type { Store, StoreRecord } from '@meridian/store'
 import {
   decodeIncarnation,
   decodeRange,
@@ -16,10 +16,12 @@ import {
   keyOfBytes,
   MeridianError,
   messageOf,
+  PAYLOAD_PREFIX,
   RELEASE,
   revision,
 } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
+import type { GlobalStore } from '../payloads/global-store.ts'
 import { restoreSchema } from '../rollouts/restore-schema.ts'
 import { restoreSubjects } from '../rollouts/restore-subjects.ts'
 import type { Rollouts } from '../rollouts/rollouts.ts'
@@ -37,13 +39,27 @@ function given<T>(read: () => T): T {
 const CHUNK_BYTES = 512 * 1024
 
 export interface BackupParts {
-  readonly globalStore: Store
+  readonly globalStore: GlobalStore
   readonly globalView: Pick<GlobalView, 'regions' | 'clusterVersion' | 'mirror'>
   readonly region: RegionId
   readonly rollouts: Pick<Rollouts, 'texts'>
   readonly regionStore: Store
   readonly hlc: HybridClock
   readonly wallMs: () => number
+}
+
+const LEFT_OUT = [...EVENT_PREFIXES, PAYLOAD_PREFIX]
+
+/** A backup must be whole without the cluster, so it has values in place of digests. */
+async function forBackup(
+  store: GlobalStore,
+  stored: readonly StoreRecord[],
+  signal: AbortSignal,
+): Promise<readonly Pick<StoreRecord, 'key' | 'value'>[]> {
+  const records: StoreRecord[] = []
+  for (const record of stored.filter(({ key }) => !LEFT_OUT.some((prefix) => key.startsWith(prefix))))
+    records.push(isPayloadRecord(record.key) ? await store.resolve(record, signal) : record)
+  return records
 }
 
 export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof BackupServiceDefinition> {
@@ -68,8 +84,7 @@ export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof Back
       const listing = await tierOf(request).list('', { revision: revision(request.revision), signal })
       let records: WireRecord[] = []
       let bytes = 0
-      for (const { key, value } of listing.records) {
-        if (EVENT_PREFIXES.some((prefix) => key.startsWith(prefix))) continue
+      for (const { key, value } of await forBackup(parts().globalStore, listing.records, signal)) {
         records.push(toWireRecord(key, value))
         bytes += key.length + value.length
         if (bytes < CHUNK_BYTES) continue

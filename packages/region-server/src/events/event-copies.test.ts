@@ -1,3 +1,4 @@
+import { GlobalView } from '@meridian/global'
 import { silentLogger, systemClock } from '@meridian/loop'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
 import { Mirror } from '@meridian/store/mirror'
@@ -22,7 +23,9 @@ async function tier() {
 
 async function region(): Promise<EventLog> {
   const [[globalStore, mirror], [regionStore, regionMirror]] = [await tier(), await tier()]
-  const tiers = { globalStore, globalView: { mirror, clusterVersion: 5 }, regionStore, regionMirror }
+  const view = new GlobalView(mirror)
+  const globalView = { mirror, clusterVersion: 5, record: (key: string) => view.record(key), payloads: view.payloads }
+  const tiers = { globalStore, globalView, regionStore, regionMirror }
   return new EventLog(new EventStore(tiers, systemClock))
 }
 

@@ -12,7 +12,7 @@ const FAILING_MS = 30_000
 
 export interface EventTiers {
   readonly globalStore: Store
-  readonly globalView: Pick<GlobalView, 'mirror' | 'clusterVersion'>
+  readonly globalView: Pick<GlobalView, 'mirror' | 'clusterVersion' | 'record' | 'payloads'>
   readonly regionStore: Store
   readonly regionMirror: Mirror
 }
@@ -38,17 +38,20 @@ export class EventStore {
 
   /** The records of a key in the global tier and in the region. */
   get(key: string): readonly [global: StoreRecord | undefined, regional: StoreRecord | undefined] {
-    return [this.tiers.globalView.mirror.get(key), this.tiers.regionMirror.get(key)]
+    return [this.tiers.globalView.record(key), this.tiers.regionMirror.get(key)]
   }
 
   /** Calls `listener` with the keys under the prefixes that have changed in either tier. It must not throw. */
   watch(prefixes: readonly string[], listener: (keys: readonly string[]) => void): Disposable {
-    const ends = [this.tiers.globalView.mirror, this.tiers.regionMirror].map((mirror) =>
-      mirror.subscribe(({ changes }) => {
-        const keys = changes.map(({ key }) => key).filter((key) => prefixes.some((prefix) => key.startsWith(prefix)))
-        if (keys.length > 0) listener(keys)
-      }),
+    const { globalView, regionMirror } = this.tiers
+    const tell = (changed: readonly string[]): void => {
+      const keys = changed.filter((key) => prefixes.some((prefix) => key.startsWith(prefix)))
+      if (keys.length > 0) listener(keys)
+    }
+    const ends = [globalView.mirror, regionMirror].map((mirror) =>
+      mirror.subscribe(({ changes }) => tell(changes.map(({ key }) => key))),
     )
+    ends.push(globalView.payloads.subscribe(tell))
     return { [Symbol.dispose]: () => ends.forEach((end) => end()) }
   }
 

@@ -7,6 +7,7 @@ import type { Feature } from './feature.ts'
 import { maintenance } from './maintenance.ts'
 import { nodes } from './nodes.ts'
 import { outages } from './outages.ts'
+import { payloads } from './payloads.ts'
 import { plannedStops } from './planned-stops.ts'
 import { previews } from './previews.ts'
 import { ranges } from './ranges.ts'
@@ -32,6 +33,7 @@ export const FEATURES: readonly Feature[] = [
   certificates,
   residency,
   tenants,
+  payloads,
   events,
   rollouts,
   maintenance,

@@ -1,5 +1,13 @@
 import { scheduleTexts } from '@meridian/deploy'
-import { asApplied, backupPlaceKey, backupPlacesOf, knownRegion, toWireJob } from '@meridian/global'
+import {
+  asApplied,
+  BACKUP_PLACE_PREFIX,
+  backupPlaceKey,
+  backupPlacesOf,
+  knownRegion,
+  toWireJob,
+  untilPayloads,
+} from '@meridian/global'
 import type { BackupPlaceRecord, Confinement, GlobalView, Jobs, OwnershipService } from '@meridian/global'
 import type { BackupPlace, JobServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
@@ -103,6 +111,7 @@ export function backupJobHandlers(
       const without = [...new Set(request.without.map(regionId))].toSorted()
       const asked = request.validateOnly ? undefined : askedBy(request, caller)
       await ownership.catchUp(signal)
+      await untilPayloads(view, [backupPlaceKey(checkedName(request.place))], signal)
       const place = knownPlace(view, request.place)
       let restricted: string[] = []
       const check = (): void => {
@@ -143,6 +152,8 @@ async function changePlace<Next extends BackupPlaceRecord | undefined>(
   const key = backupPlaceKey(checkedName(name))
   await ownership.catchUp(signal)
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    // A place is also compared with the others.
+    await untilPayloads(view, [BACKUP_PLACE_PREFIX], signal)
     const held = view.backupPlaces.get(name)
     if (held === undefined && view.record(key) !== undefined)
       throw new MeridianError(

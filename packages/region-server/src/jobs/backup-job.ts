@@ -1,4 +1,4 @@
-import { asApplied, backupPlaceCodec, backupPlaceKey, isRunning } from '@meridian/global'
+import { asApplied, backupPlaceCodec, backupPlaceKey, isRunning, untilPayloads } from '@meridian/global'
 import type { BackupPlaceRecord, GlobalView, JobKind, JobRecord, JobRun, JobStep } from '@meridian/global'
 import type { Clock } from '@meridian/loop'
 import { counted, isMeridianError, mayHold, MeridianError, rangeIsOpen, regionId } from '@meridian/topology'
@@ -81,6 +81,7 @@ export function backupKind(sources: BackupSources): JobKind {
     name: BACKUP,
     region: sources.region,
     run: async (job) => {
+      await untilPayloads(sources.globalView, [backupPlaceKey(job.record.order['place'] ?? '')], job.signal)
       if (job.record.phase !== PRUNE) await make(sources, job)
       if (sources.globalView.jobs.get(job.record.operation)?.phase === PRUNE) await prune(sources, job)
     },

@@ -1,4 +1,4 @@
-import { isRunning, untilView } from '@meridian/global'
+import { backupPlaceKey, isRunning, untilPayloads, untilView } from '@meridian/global'
 import type { BackupPlaceRecord, GlobalView, Jobs } from '@meridian/global'
 import { LinkedAbort } from '@meridian/loop'
 import type { Clock, DutyReport } from '@meridian/loop'
@@ -66,6 +66,8 @@ function nextDue({ region, globalView: view }: SchedulerSources) {
   return [...view.backupPlaces.values()]
     .flatMap((place) => {
       const dueMs = place.region === region ? nextBackupWallMs(view, place) : undefined
+      // An earlier version of the place may lack the backup that another server has just begun.
+      if (!view.payloads.isCurrent(backupPlaceKey(place.name))) return []
       return dueMs === undefined || isRunning(latestJobOf(view, place)) ? [] : [{ place, dueMs }]
     })
     .toSorted((a, b) => a.dueMs - b.dueMs)[0]
@@ -84,6 +86,7 @@ async function begin(sources: SchedulerSources, place: BackupPlaceRecord, signal
     first,
     signal,
   )
+  await untilPayloads(view, [backupPlaceKey(place.name)], signal)
   if (view.backupPlaces.get(place.name) === place)
     throw new MeridianError('OPERATION_REUSED', `${operation} is an earlier job: check the wall clock of this server`)
 }

@@ -5,6 +5,7 @@ import { backoffMs, LoopScope } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { REGION_VIEW_PREFIXES, RegionView } from '@meridian/region'
 import type { FaultGate } from '@meridian/rpc'
+import type { Auditor } from '@meridian/store'
 import { Mirror } from '@meridian/store/mirror'
 import {
   checkRelease,
@@ -24,6 +25,7 @@ import { openClockKeeper } from '../clock/open-clock-keeper.ts'
 import { stampOrLast } from '../clock/stamp-or-last.ts'
 import { gatedStore } from '../faults/gated-ports.ts'
 import { TierStream } from '../map/tier-stream.ts'
+import { GlobalStore } from '../payloads/global-store.ts'
 import type { RegionServerPorts } from '../ports.ts'
 import type { RegionServerOptions } from '../region-server.ts'
 import { untilAdmitted } from './membership.ts'
@@ -39,7 +41,7 @@ const START_BACKOFF = { delayMsMin: 100, delayMsMax: 2000 }
 
 /** Both tiers as this server follows them, and the region lease. */
 export interface Tiers {
-  readonly globalStore: ProvenStore
+  readonly globalStore: GlobalStore
   readonly regionStore: ProvenStore
   readonly clockKeeper: ClockKeeper
   readonly identity: StoreIdentity
@@ -85,16 +87,17 @@ export async function openTiers(
   const { hlc } = clocks
   const answered = <T>(ask: () => Promise<T>): Promise<T> => untilAnswered(ask, ports, log, signal)
 
-  const mirrors: { global?: Mirror; regional?: Mirror } = {}
-  const openStore = async (tier: 'global' | 'regional') => {
-    const store = await ports.openStore(tier)
-    const auditor = { server: place.id, known: (key: string) => mirrors[tier]?.get(key), stamp: () => stampOrLast(hlc) }
-    const gated = tier === 'global' ? gatedStore(store, gate, clock) : store
-    return running.use(new ProvenStore(clock, gated, hlc, auditor, ports.giveWay))
-  }
-  const globalStore = await openStore('global')
-  const regionStore = await openStore('regional')
   let joinedView: GlobalView | undefined
+  let joinedMirror: Mirror | undefined
+  const auditor = (known: Auditor['known']): Auditor => ({ server: place.id, known, stamp: () => stampOrLast(hlc) })
+  const [globalAuditor, regionalAuditor] = [
+    auditor((key) => joinedView?.record(key)),
+    auditor((key) => joinedMirror?.get(key)),
+  ]
+  const gated = gatedStore(await ports.openStore('global'), gate, clock)
+  const globalStore = running.use(new GlobalStore(clock, gated, hlc, globalAuditor, ports.giveWay))
+  const regional = await ports.openStore('regional')
+  const regionStore = running.use(new ProvenStore(clock, regional, hlc, regionalAuditor, ports.giveWay))
   const stores = { global: globalStore, regional: regionStore }
   const clockKeeper = openClockKeeper(options, clocks, stores, () => joinedView?.regions, running)
   const opening: RegionStoreOptions = {
@@ -128,7 +131,6 @@ export async function openTiers(
   const globalMirror = running.use(
     await Mirror.open(globalStore, { ...mirrorOptions, prefixes: GLOBAL_MIRROR_PREFIXES }, signal),
   )
-  mirrors.global = globalMirror
   const globalView = running.use(new GlobalView(globalMirror))
   joinedView = globalView
 
@@ -146,7 +148,8 @@ export async function openTiers(
   const regionMirror = running.use(
     await Mirror.open(regionStore, { ...mirrorOptions, prefixes: REGION_VIEW_PREFIXES }, signal),
   )
-  mirrors.regional = regionMirror
+  joinedMirror = regionMirror
+  running.use(globalView.followPayloads(regionMirror))
   const regionView = running.use(await RegionView.open(regionMirror, clock))
   const globalTier = running.use(
     new TierStream(GLOBAL_STREAM, globalIncarnation, globalMirror, GLOBAL_PUBLISHED_PREFIXES),

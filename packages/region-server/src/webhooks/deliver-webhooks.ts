@@ -1,6 +1,6 @@
 import { backoffMs, InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
-import { isMeridianError, WEBHOOK_PREFIX } from '@meridian/topology'
+import { isMeridianError, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX } from '@meridian/topology'
 import type { Changes } from '../events/changes.ts'
 import type { EventLog } from '../events/event-log.ts'
 import { sendEvent } from './send-event.ts'
@@ -37,8 +37,9 @@ export async function deliverWebhooks(options: DeliveryOptions, signal: AbortSig
     loop?.abort(new Error('the webhook has changed'))
     running.delete(name)
   }
-  using _ = events.store.watch([WEBHOOK_PREFIX], (keys) => {
-    for (const key of keys) stop(key.slice(WEBHOOK_PREFIX.length))
+  using _ = events.store.watch([WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX], (keys) => {
+    for (const key of keys) if (key.startsWith(WEBHOOK_PREFIX)) stop(key.slice(WEBHOOK_PREFIX.length))
+    // A new webhook can begin only once its state has arrived too.
     changed.interrupt()
   })
   try {

@@ -1,5 +1,5 @@
 import { hash, randomUUID } from 'node:crypto'
-import { asApplied } from '@meridian/global'
+import { asApplied, untilPayloads } from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import type { WebhookServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
@@ -27,7 +27,7 @@ export interface WebhookParts extends WebhookSights, Omit<SendMeans, 'post'> {
   /** Name of this server. */
   readonly server: string
   readonly globalStore: Store
-  readonly globalView: Pick<GlobalView, 'record' | 'mirror'>
+  readonly globalView: Pick<GlobalView, 'record' | 'mirror' | 'payloads' | 'subscribe'>
   readonly ownership: { catchUp(signal: AbortSignal): Promise<unknown> }
   readonly clusterVersion: () => number
   readonly postWebhook: PostWebhook | undefined
@@ -77,9 +77,10 @@ export function webhookHandlers(parts: () => WebhookParts): HandlersOf<typeof We
     },
 
     testWebhook: async ({ name }, { signal }) => {
-      const { events, ownership, postWebhook: post, server, clock, wallMs } = parts()
+      const { events, globalView, ownership, postWebhook: post, server, clock, wallMs } = parts()
       checkedName(name)
       await ownership.catchUp(signal)
+      await untilPayloads(globalView, [webhookKey(name), stateKey(name)], signal)
       const { record } = storedWebhook(events.store, name) ?? unknown(name)
       if (post === undefined) throw new MeridianError('UNAVAILABLE', `${server} calls no webhooks`)
       const facts = { type: 'webhook.test', wallMs: wallMs(), note: `sent by ${server}` }
@@ -131,6 +132,7 @@ async function change(
   const requestHash = hash('sha256', JSON.stringify([...asked, request.secret === '']))
   await ownership.catchUp(signal)
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    await untilPayloads(globalView, [webhookKey(name), stateKey(name)], signal)
     const [old, wallMs] = [storedWebhook(events.store, name), Math.round(server.wallMs())]
     const answer = (record: WebhookRecord, state: DeliveryState) => {
       const isMade = record.made !== undefined && request.secret === '' && !request.validateOnly

@@ -1,5 +1,6 @@
 import type { SignedCheckpoint } from './audit-checkpoint.ts'
 import { pageFields } from './audit-page.ts'
+import { PAYLOAD_PREFIX } from '../records/payload.ts'
 import {
   AUDIT_KEY,
   EVACUATION_PREFIX,
@@ -71,6 +72,7 @@ const ROUTINE = [
   INCARNATION_KEY,
   EVENTS_PREFIX,
   WEBHOOK_STATE_PREFIX,
+  PAYLOAD_PREFIX,
   '/elect/',
   '/probe',
   '/attempt/',

@@ -39,6 +39,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /text/<digest>, /text-index/...    texts and manifests of versions
  *       /events/<source>/...               the last events of the global tier and of each region; in G below cluster version 5
  *       /webhook-state/<name>              how far the deliveries of a webhook are
+ *       /payload/<digest>                  the value of a record of which G has only the digest
  *       /balance                           whether balancing is paused
  *       /stamp, /inc
  *       /inc/store                         StoreIdentity
@@ -105,7 +106,8 @@ export const JOB_INPUT_PREFIX = '/job-input/'
 export const jobInputKey = (operation: OperationId): string => JOB_INPUT_PREFIX + operation
 /** Each job of tenants compares and writes it when it begins, so none overlooks another. */
 export const LAST_PLACEMENT_KEY = '/last-placement'
-export const followedKey = (keyspace: KeyspaceName): string => `/followed/${keyspace}`
+export const FOLLOWED_PREFIX = '/followed/'
+export const followedKey = (keyspace: KeyspaceName): string => FOLLOWED_PREFIX + keyspace
 export const DELETED_PREFIX = '/deleted/'
 export const deletedKey = (keyspace: KeyspaceName): string => DELETED_PREFIX + keyspace
 export const EVENTS_PREFIX = '/events/'

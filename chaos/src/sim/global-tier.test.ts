@@ -1,0 +1,202 @@
+import { isRunning } from '@meridian/global'
+import {
+  BackupServiceDefinition,
+  DrillServiceDefinition,
+  JobServiceDefinition,
+  TenantServiceDefinition,
+  UpgradeServiceDefinition,
+  WebhookServiceDefinition,
+} from '@meridian/protocol'
+import { clientOf } from '@meridian/rpc'
+import type { ServiceDefinition } from '@meridian/rpc'
+import type { Operation } from '@meridian/store'
+import { followedKey, keyOfBytes, PAYLOAD_PREFIX, referencedDigest, RELEASE } from '@meridian/topology'
+import { expect, test, vi } from 'vitest'
+import { addressOf, KEYSPACE as keyspace } from './cluster/plan.ts'
+import { forgettableSignals } from './kernel/forgettable-signals.ts'
+import { TenantWorld } from './tenants/tenant-world.ts'
+import { waitsOf } from './waits.ts'
+
+vi.setConfig({ testTimeout: 300_000 })
+
+const CALL = { timeoutMs: 10_000 }
+const SECRET = `whsec_${Buffer.alloc(32, 's').toString('base64')}`
+const [RECEIVER, BUCKET] = ['http://127.0.0.1:1/hook', 's3://bucket/meridian']
+const PLACE = { place: 'main', url: BUCKET, encrypted: false, leaveOutRestricted: false, validateOnly: false }
+const FOLLOWED = JSON.stringify({ left: ['a-mark'], jobs: [] })
+const DIGESTS = ['/backups/', '/drills/', '/followed/', '/job-input/', '/webhook-state/', '/webhook/']
+
+const text = (value: Uint8Array): string => Buffer.from(value).toString('latin1')
+
+/** Three regions, and one record of each kind that the regions keep. */
+async function start(release = RELEASE, followers = [1, 2]) {
+  const world = new TenantWorld(1)
+  const { sim, processes, signal } = world
+  /** All that the global tier has committed. */
+  const written: Operation[] = []
+  sim.storeTap = {
+    sent: () => {},
+    answered: () => {},
+    read: () => {},
+    decided: (store, { operations }, { committed }) => {
+      if (store === 'g' && committed) written.push(...operations)
+    },
+  }
+  const delivered: string[] = []
+  processes.postWebhook =
+    () =>
+    async ({ body }) => {
+      delivered.push(JSON.parse(body).type)
+      return { status: 200 }
+    }
+  for (const { region } of sim.plans) processes.releases.set(region, release)
+  await world.open([], followers)
+  const { answer, eventually } = waitsOf(sim)
+  const ask = <Service extends ServiceDefinition>(service: Service, at = 2) =>
+    clientOf(service, world.server(at).pool.channel(addressOf(sim.plans[at]?.servers[0] ?? '')))
+  const list = async (prefix: string, tier: 'globalStore' | 'regionStore' = 'globalStore', at = 2) =>
+    (await eventually(() => world.server(at)[tier].list(prefix, { signal }))).records
+  const put = (key: string, value: string) =>
+    answer(
+      world.server().globalStore.txn({ guards: [], operations: [{ kind: 'put', key, value: Buffer.from(value) }] }),
+    )
+
+  const setWebhook = (name: string, at = 0) => {
+    const flags = { allowHttp: false, skipPending: false, validateOnly: false }
+    const webhook = { name, url: RECEIVER, types: [], secret: SECRET, operation: world.operation(), ...flags }
+    return answer(ask(WebhookServiceDefinition, at).setWebhook(webhook, CALL))
+  }
+  const setPlace = (change = {}, at = 0) =>
+    answer(ask(JobServiceDefinition, at).setBackupPlace({ ...PLACE, region: world.region(2), ...change }, CALL))
+  const drill = async () => {
+    const [drills, operation] = [ask(DrillServiceDefinition, 0), 'drill-0000000a']
+    await answer(drills.allowDrills({ allowed: true }, CALL))
+    const order = { operation, name: 'calm', region: world.region(0), digest: 'ab'.repeat(32), faults: [] }
+    const rest = { otherRegions: [], acceptLoss: false, reason: '', requester: 'ann', dryRun: false }
+    await answer(drills.beginDrill({ ...order, ...rest }, CALL))
+    await answer(drills.endDrill({ operation, verdict: 'passed', rehearsed: false }, CALL))
+    const job = () => [...world.server().globalView.jobs.values()].find(({ kind }) => kind === 'drill')
+    await world.until('the end of the drill', () => job() !== undefined && !isRunning(job()))
+    expect(job()?.phase).toBe('done')
+  }
+  /** Its copy makes no progress until `finishJob`. */
+  const beginJob = async () => {
+    for (const node of world.nodes)
+      node.trouble = ({ start: key }) => (keyOfBytes(key) === 'slow' ? { obstacle: 'a row is in the way' } : {})
+    const tenants = [{ tenant: 'slow', owner: world.region(2), standbys: [world.region(1)], residency: [], line: 0 }]
+    const request = { operation: 'place', keyspace, tenants, validateOnly: false, reason: '', requester: 'ann' }
+    await answer(ask(TenantServiceDefinition, 0).placeTenants(request, CALL))
+  }
+  const finishJob = async () => {
+    for (const node of world.nodes) node.trouble = () => ({})
+    const job = () => [...world.server().globalView.jobs.values()].find(({ operation }) => operation === 'place')
+    await world.until('the end of the job', () => !isRunning(job()))
+    return job()?.phase
+  }
+  const fill = async () => {
+    await setWebhook('pager')
+    await setPlace()
+    await drill()
+    await put(followedKey(keyspace), FOLLOWED)
+    await beginJob()
+  }
+
+  const backup = async (at = 2) => {
+    const service = ask(BackupServiceDefinition, at)
+    const { revision } = await eventually(() => service.cutTier({ regional: false, stamp: '' }, CALL))
+    const pages = await answer(Array.fromAsync(service.readTier({ regional: false, revision }, { signal })))
+    return new Map(pages.flatMap(({ records }) => records).map(({ key, value }) => [key, text(value ?? Buffer.of())]))
+  }
+  const expectWhole = async (at: number) => {
+    const { webhooks } = await answer(ask(WebhookServiceDefinition, at).listWebhooks({}, CALL))
+    expect(webhooks).toMatchObject([{ name: 'pager', url: RECEIVER }])
+    const { places } = await answer(ask(JobServiceDefinition, at).listBackupPlaces({}, CALL))
+    expect(places).toMatchObject([{ place: 'main', url: BUCKET }])
+    const records = await backup(at)
+    expect(records.get('/backups/main')).toContain(BUCKET)
+    expect(records.get(`/drills/${world.region(0)}`)).toContain('passed')
+    expect(records.get(followedKey(keyspace))).toBe(FOLLOWED)
+    expect([...records.values()].join()).not.toMatch(/sha256:|whsec_/)
+    expect(sim.failures).toEqual([])
+  }
+  /** The prefixes under which the global tier has digests. */
+  const digests = async () => {
+    const keys = (await list('/')).flatMap(({ key, value }) => (referencedDigest(value) === undefined ? [] : key))
+    return [...new Set(keys.map((key) => key.replace(/(?<=.\/).*/, '')))]
+  }
+  const helpers = { ask, list, put, setWebhook, setPlace, fill, finishJob, backup, expectWhole, digests }
+  return { world, written, delivered, answer, eventually, ...helpers }
+}
+
+test('the regions keep the values, and they survive the loss of the region that wrote them', async () => {
+  using _ = forgettableSignals()
+  const { world, written, delivered, fill, finishJob, expectWhole, digests } = await start()
+  await fill()
+  world.kill(0)
+  expect(await digests()).toEqual(DIGESTS)
+  const values = written.flatMap((each) => (each.kind === 'put' ? text(each.value) : [])).join()
+  for (const secret of [SECRET, RECEIVER]) expect(values).not.toContain(secret)
+  await world.until('the event of the loss', () => delivered.includes('takeover.ended'))
+  await expectWhole(2)
+  expect(await finishJob()).not.toBe('move')
+})
+
+test('a region with a new store gets the values back; a value that all have lost is deleted, and says so', async () => {
+  using _ = forgettableSignals()
+  // Regions that have all lost their stores would wait for each other to take their ranges.
+  const { world, written, list, digests, setWebhook } = await start(RELEASE, [])
+  await setWebhook('pager')
+  await world.pass(1000)
+  world.sim.store(world.region(2)).empty()
+  await world.pass(20_000)
+  expect((await list(PAYLOAD_PREFIX, 'regionStore')).map(({ value }) => text(value)).join()).toContain(SECRET)
+
+  // One region is silent, so it may still have them.
+  world.kill(0)
+  for (const at of [0, 1, 2]) world.sim.store(world.region(at)).empty()
+  await world.pass(30_000)
+  expect(await list('/webhook/')).toHaveLength(1)
+  world.start(0)
+  await world.until('the deletion', () => world.server().globalView.payloads.stored.length === 0)
+  expect(await digests()).toEqual([])
+  const audit = written.flatMap((each) => (each.kind === 'put' && each.key === '/audit' ? text(each.value) : []))
+  expect(audit).toContainEqual(expect.stringMatching(/no region has the value.*\/webhook\/pager/))
+  expect(await setWebhook('pager')).toMatchObject({ created: true })
+})
+
+test('without a second region, a secret is refused, and another value waits in the global tier', async () => {
+  using _ = forgettableSignals()
+  const { world, list, setWebhook, setPlace, digests } = await start()
+  for (const at of [0, 1]) world.kill(at)
+  await expect(setWebhook('pager', 2)).rejects.toThrow('stored in this region and in another one')
+  await setPlace({}, 2)
+  expect([await list('/webhook'), await digests()]).toEqual([[], []])
+  world.start(0)
+  await world.pass(60_000)
+  expect(await digests()).toEqual(['/backups/'])
+})
+
+test('a store of format 6 stays as it is until the upgrade is finalized, and then loses nothing', async () => {
+  using _ = forgettableSignals()
+  const cluster = await start({ ...RELEASE, version: '0.7.0', format: 6 })
+  const { world, delivered, ask, eventually, list, fill, finishJob, expectWhole, digests, setPlace } = cluster
+  await fill()
+  for (const at of [0, 1, 2]) {
+    world.processes.releases.set(world.region(at), RELEASE)
+    for (const name of world.sim.plans[at]?.servers ?? []) world.processes.stop(name)
+    await world.pass(8000)
+    await setPlace({ encrypted: at === 1 }, at)
+    expect(await digests()).toEqual([])
+  }
+  expect(await eventually(() => ask(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }, CALL))).toEqual({
+    before: 6,
+    after: RELEASE.format,
+  })
+  await world.pass(3000)
+  expect(await digests()).toEqual(DIGESTS)
+  expect((await list('/')).map(({ value }) => text(value)).join()).not.toContain(SECRET)
+  for (const at of [0, 1, 2]) await expectWhole(at)
+  delivered.length = 0
+  expect(await finishJob()).toBe('done')
+  await world.until('its event', () => delivered.includes('operation.ended'))
+})
