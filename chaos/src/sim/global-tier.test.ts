@@ -1,8 +1,10 @@
-import { isRunning } from '@meridian/global'
+import { readFileSync } from 'node:fs'
+import { GLOBAL_MIRROR_PREFIXES, isPayloadRecord, isRunning } from '@meridian/global'
 import {
   BackupServiceDefinition,
   DrillServiceDefinition,
   JobServiceDefinition,
+  TenantDataServiceDefinition,
   TenantServiceDefinition,
   UpgradeServiceDefinition,
   WebhookServiceDefinition,
@@ -24,9 +26,44 @@ const SECRET = `whsec_${Buffer.alloc(32, 's').toString('base64')}`
 const [RECEIVER, BUCKET] = ['http://127.0.0.1:1/hook', 's3://bucket/meridian']
 const PLACE = { place: 'main', url: BUCKET, encrypted: false, leaveOutRestricted: false, validateOnly: false }
 const FOLLOWED = JSON.stringify({ left: ['a-mark'], jobs: [] })
-const DIGESTS = ['/backups/', '/drills/', '/followed/', '/job-input/', '/webhook-state/', '/webhook/']
+const ERASED = ['acme-corporation', ...Array.from({ length: 45 }, (_, at) => `gone-${100 + at}`)]
+const DIGESTS = [
+  '/backups/',
+  '/drills/',
+  '/erasure-secret',
+  '/followed/',
+  '/job-input/',
+  '/webhook-state/',
+  '/webhook/',
+]
 
+const hex = (tenant: string): string => Buffer.from(tenant).toString('hex')
 const text = (value: Uint8Array): string => Buffer.from(value).toString('latin1')
+
+/** All that the global tier may hold. Before you add a key, read docs/internals/records.md: it must say why the key needs consensus. */
+const ALLOWED = [
+  ['/range/', '/next-range-id', '/opening/', '/deleted/'],
+  ['/member/', '/region/', '/store/', '/drain/', '/evacuation/', '/op/', '/journal/', '/budget-hold/', '/synchronous/'],
+  ['/endless/', '/takeover-pause', '/settings', '/restore', '/kept-rule/', '/job/', '/last-placement', '/drills'],
+  ['/access', '/subject/', '/topology', '/erased/'],
+  ['/inc', '/stamp', '/elect/', '/audit', '/trace', '/leader/preference', '/leader/last-move'],
+  DIGESTS,
+].flat()
+
+const isAllowed = (key: string): boolean =>
+  ALLOWED.some((each) => (each.endsWith('/') ? key.startsWith(each) : key === each))
+const notAllowed = (records: readonly { readonly key: string }[]): string[] =>
+  records.map(({ key }) => key).filter((key) => !isAllowed(key))
+
+test('the manual explains exactly the allowed keys of the global tier, and servers follow no other', () => {
+  const page = readFileSync(new URL('../../../docs/internals/records.md', import.meta.url), 'utf8')
+  const firstCells = page.slice(0, page.indexOf('## The regional tier')).match(/^\| `[^|]+/gm) ?? []
+  const global = firstCells.join().match(/(?<=`)\/[^`<]+/g) ?? []
+  expect(global.toSorted()).toEqual(ALLOWED.toSorted())
+  expect(ALLOWED.filter(isPayloadRecord)).toEqual(DIGESTS)
+  // Servers read the events of cluster version 4 in order to move them.
+  expect(notAllowed(GLOBAL_MIRROR_PREFIXES.map((key) => ({ key })))).toEqual(['/events/'])
+})
 
 /** Three regions, and one record of each kind that the regions keep. */
 async function start(release = RELEASE, followers = [1, 2]) {
@@ -93,7 +130,25 @@ async function start(release = RELEASE, followers = [1, 2]) {
     await world.until('the end of the job', () => !isRunning(job()))
     return job()?.phase
   }
+  const erase = async () => {
+    const service = ask(TenantDataServiceDefinition, 0)
+    const request = { keyspace, tenant: ERASED[0] ?? '', done: false, validateOnly: false }
+    const begun = await answer(service.recordErasure(request, CALL))
+    expect(await answer(service.recordErasure({ ...request, done: true }, CALL))).toEqual(begun)
+    const others = ERASED.slice(1).map((tenant) => ({ keyspace, tenant, erasedMs: 5 }))
+    for (const erasures of [others.slice(0, 40), others.slice(40)])
+      await answer(service.restoreErasures({ erasures }, CALL))
+    await answer(service.recordTenantRestore({ ...request, tenant: 'kept', checksum: 'ab'.repeat(32) }, CALL))
+  }
+  /** The audit log has the names, and `/audit` has its last record. */
+  const expectNoNames = async () => {
+    const records = (await list('/')).filter(({ key }) => key !== '/audit')
+    const all = records.map(({ key, value }) => `${key} ${text(value)}`).join()
+    for (const tenant of ERASED) expect(all).not.toMatch(new RegExp(`${tenant}|${hex(tenant)}`))
+    expect(await list('/erased/')).toHaveLength(ERASED.length)
+  }
   const fill = async () => {
+    await erase()
     await setWebhook('pager')
     await setPlace()
     await drill()
@@ -112,11 +167,18 @@ async function start(release = RELEASE, followers = [1, 2]) {
     expect(webhooks).toMatchObject([{ name: 'pager', url: RECEIVER }])
     const { places } = await answer(ask(JobServiceDefinition, at).listBackupPlaces({}, CALL))
     expect(places).toMatchObject([{ place: 'main', url: BUCKET }])
+    const tenants = ask(TenantDataServiceDefinition, at)
+    const { erasures } = await eventually(() => tenants.listErasures({ keyspace, pageToken: '' }, CALL))
+    expect(erasures.map(({ tenant }) => tenant)).toEqual(ERASED)
+    const isErased = async (tenant: string) => (await answer(tenants.locateTenant({ keyspace, tenant }, CALL))).erased
+    expect([await isErased('gone-100'), await isErased('kept')]).toEqual([true, false])
     const records = await backup(at)
+    expect(records.get(`/erased/${keyspace}/${hex('gone-100')}`)).toContain('"erasedMs":5')
     expect(records.get('/backups/main')).toContain(BUCKET)
     expect(records.get(`/drills/${world.region(0)}`)).toContain('passed')
     expect(records.get(followedKey(keyspace))).toBe(FOLLOWED)
-    expect([...records.values()].join()).not.toMatch(/sha256:|whsec_/)
+    expect(records.has('/erasure-secret')).toBe(false)
+    expect([...records.values()].filter((value) => /sha256:|whsec_/.test(value))).toEqual([])
     expect(sim.failures).toEqual([])
   }
   /** The prefixes under which the global tier has digests. */
@@ -124,21 +186,24 @@ async function start(release = RELEASE, followers = [1, 2]) {
     const keys = (await list('/')).flatMap(({ key, value }) => (referencedDigest(value) === undefined ? [] : key))
     return [...new Set(keys.map((key) => key.replace(/(?<=.\/).*/, '')))]
   }
-  const helpers = { ask, list, put, setWebhook, setPlace, fill, finishJob, backup, expectWhole, digests }
+  const helpers = { ask, list, put, setWebhook, setPlace, fill, finishJob, expectWhole, expectNoNames, digests }
   return { world, written, delivered, answer, eventually, ...helpers }
 }
 
 test('the regions keep the values, and they survive the loss of the region that wrote them', async () => {
   using _ = forgettableSignals()
-  const { world, written, delivered, fill, finishJob, expectWhole, digests } = await start()
+  const { world, written, delivered, fill, finishJob, expectWhole, expectNoNames, digests } = await start()
   await fill()
   world.kill(0)
   expect(await digests()).toEqual(DIGESTS)
   const values = written.flatMap((each) => (each.kind === 'put' ? text(each.value) : [])).join()
   for (const secret of [SECRET, RECEIVER]) expect(values).not.toContain(secret)
+  for (const told of ['erased', 'tenant-restore']) expect(values).toContain(`"key":"/${told}/${keyspace}`)
+  await expectNoNames()
   await world.until('the event of the loss', () => delivered.includes('takeover.ended'))
   await expectWhole(2)
   expect(await finishJob()).not.toBe('move')
+  expect(notAllowed(written)).toEqual([])
 })
 
 test('a region with a new store gets the values back; a value that all have lost is deleted, and says so', async () => {
@@ -181,6 +246,7 @@ test('a store of format 6 stays as it is until the upgrade is finalized, and the
   const cluster = await start({ ...RELEASE, version: '0.7.0', format: 6 })
   const { world, delivered, ask, eventually, list, fill, finishJob, expectWhole, digests, setPlace } = cluster
   await fill()
+  await cluster.put(`/tenant-restore/${keyspace}`, '{}')
   for (const at of [0, 1, 2]) {
     world.processes.releases.set(world.region(at), RELEASE)
     for (const name of world.sim.plans[at]?.servers ?? []) world.processes.stop(name)
@@ -188,6 +254,7 @@ test('a store of format 6 stays as it is until the upgrade is finalized, and the
     await setPlace({ encrypted: at === 1 }, at)
     expect(await digests()).toEqual([])
   }
+  expect(await list(`/erased/${keyspace}/${hex('gone-100')}`)).toHaveLength(1)
   expect(await eventually(() => ask(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }, CALL))).toEqual({
     before: 6,
     after: RELEASE.format,
@@ -195,6 +262,8 @@ test('a store of format 6 stays as it is until the upgrade is finalized, and the
   await world.pass(3000)
   expect(await digests()).toEqual(DIGESTS)
   expect((await list('/')).map(({ value }) => text(value)).join()).not.toContain(SECRET)
+  await cluster.expectNoNames()
+  expect(notAllowed(await list('/'))).toEqual([])
   for (const at of [0, 1, 2]) await expectWhole(at)
   delivered.length = 0
   expect(await finishJob()).toBe('done')

@@ -127,3 +127,5 @@ export { doMemberStep } from './membership/members.ts'
 export { untilPayloads } from './elect-while.ts'
 /** @internal */
 export { isPayloadRecord } from './payload-view.ts'
+/** @internal */
+export { ERASURE_SECRET_KEY } from './restore/erasures.ts'

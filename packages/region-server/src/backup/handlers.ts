@@ -1,4 +1,13 @@
-import { beginRestore, decodeAccess, endRestore, isPayloadRecord, restoreAccess, restoreRanges } from '@meridian/global'
+import {
+  beginRestore,
+  decodeAccess,
+  endRestore,
+  ERASED_PREFIX,
+  ERASURE_SECRET_KEY,
+  isPayloadRecord,
+  restoreAccess,
+  restoreRanges,
+} from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import { formatTimestamp, parseTimestamp } from '@meridian/hlc'
 import type { HybridClock } from '@meridian/hlc'
@@ -25,6 +34,7 @@ import type { GlobalStore } from '../payloads/global-store.ts'
 import { restoreSchema } from '../rollouts/restore-schema.ts'
 import { restoreSubjects } from '../rollouts/restore-subjects.ts'
 import type { Rollouts } from '../rollouts/rollouts.ts'
+import { openedErasures } from '../tenants/erasure-list.ts'
 
 /** What a caller sent, read. @throws MeridianError INVALID_ARGUMENT */
 function given<T>(read: () => T): T {
@@ -48,9 +58,10 @@ export interface BackupParts {
   readonly wallMs: () => number
 }
 
-const LEFT_OUT = [...EVENT_PREFIXES, PAYLOAD_PREFIX]
+/** What no backup has as it is stored. */
+const LEFT_OUT = [...EVENT_PREFIXES, PAYLOAD_PREFIX, ERASURE_SECRET_KEY, ERASED_PREFIX]
 
-/** A backup must be whole without the cluster, so it has values in place of digests. */
+/** A backup must be whole without the cluster, so it has values in place of digests, and erasures that need no secret. */
 async function forBackup(
   store: GlobalStore,
   stored: readonly StoreRecord[],
@@ -59,7 +70,8 @@ async function forBackup(
   const records: StoreRecord[] = []
   for (const record of stored.filter(({ key }) => !LEFT_OUT.some((prefix) => key.startsWith(prefix))))
     records.push(isPayloadRecord(record.key) ? await store.resolve(record, signal) : record)
-  return records
+  const erasures = stored.filter(({ key }) => key.startsWith(ERASED_PREFIX))
+  return [...records, ...(await openedErasures(store, erasures, signal))]
 }
 
 export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof BackupServiceDefinition> {

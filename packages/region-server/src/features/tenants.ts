@@ -3,6 +3,7 @@ import { implement } from '@meridian/rpc'
 import { getHome, moveHome } from '../home/handlers.ts'
 import { TableWatch } from '../home/table-watch.ts'
 import { DatabaseWatch } from '../region-health/database-watch.ts'
+import { sealOldErasures } from '../tenants/erasure-list.ts'
 import { getTenant, listTenants } from '../tenants/list-tenants.ts'
 import { listLocalData } from '../tenants/local-data.ts'
 import { placeKind } from '../tenants/place-job.ts'
@@ -11,12 +12,13 @@ import { tenantDataHandlers } from '../tenants/tenant-data.ts'
 import { feature } from './feature.ts'
 
 export const tenants = feature<{ readonly tableWatch: TableWatch; readonly databaseWatch: DatabaseWatch }>({
-  open: (server) => {
+  open: (server, { aside }) => {
     const tableWatch = new TableWatch(server)
     const databaseWatch = new DatabaseWatch(server)
     return {
       parts: { tableWatch, databaseWatch },
       jobKinds: [placeKind(server)],
+      globalDuties: [aside('erased tenants', (_, ...run) => sealOldErasures(server, ...run))],
       sideLoops: {
         'table watch': (signal) => tableWatch.run(signal),
         'database watch': (signal) => databaseWatch.run(signal),

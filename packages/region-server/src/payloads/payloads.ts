@@ -5,6 +5,7 @@ import type { Clock } from '@meridian/loop'
 import { PayloadServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
+import { VALUE_BYTES_MAX } from '@meridian/store'
 import type { Operation, Store, StoreRecord, Txn } from '@meridian/store'
 import type { Mirror } from '@meridian/store/mirror'
 import {
@@ -24,6 +25,8 @@ import { anyServer } from '../any-server.ts'
 
 /** Time limit of one call to a region or its store, ms. */
 const CALL_MS = 2000
+/** A large value takes many round trips to a distant region, so such a call gets more time. */
+const callMs = (bytes: number): number => CALL_MS + Math.floor(bytes / 64)
 /** A commit that is repeated within this time does not send its values again, ms. */
 const SENT_KEPT_MS = 10_000
 
@@ -85,15 +88,15 @@ export class Payloads {
   async spread(value: Uint8Array, signal: AbortSignal): Promise<boolean> {
     const { clock } = this.#sources
     for (const [digest, { atMs }] of this.#sent) if (clock.nowMs() - atMs > SENT_KEPT_MS) this.#sent.delete(digest)
-    const [digest, atMs] = [digestOf(value), clock.nowMs()]
+    const digest = digestOf(value)
     const earlier = this.#sent.get(digest)
     if (earlier !== undefined) return earlier.isKept
-    const [request, call] = [{ value: Buffer.from(value) }, { timeoutMs: CALL_MS, signal }]
+    const [request, call] = [{ value: Buffer.from(value) }, { timeoutMs: callMs(value.length), signal }]
     const copies = this.#others().map((region) => this.#ask(region, (client) => client.putPayload(request, call)))
     const stored = await Promise.allSettled([this.keep(value, signal), copies.length > 0 && Promise.any(copies)])
     signal.throwIfAborted()
     const isKept = stored.every(({ status }) => status === 'fulfilled')
-    this.#sent.set(digest, { atMs, isKept })
+    this.#sent.set(digest, { atMs: clock.nowMs(), isKept })
     return isKept
   }
 
@@ -123,7 +126,7 @@ export class Payloads {
     const digest = isPayloadRecord(key) ? referencedDigest(value) : undefined
     const near = digest === undefined ? value : regionMirror.get(PAYLOAD_PREFIX + digest)?.value
     if (digest === undefined || near !== undefined) return near
-    const call = { timeoutMs: CALL_MS, signal }
+    const call = { timeoutMs: callMs(VALUE_BYTES_MAX), signal }
     const elsewhere = this.#others().map(
       async (region) => (await this.#ask(region, (client) => client.getPayload({ digest }, call))).value,
     )

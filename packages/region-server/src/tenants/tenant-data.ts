@@ -1,27 +1,23 @@
-import { ERASED_PREFIX, erasureCodec, ERASURES_PER_CALL } from '@meridian/global'
+import { erasureCodec, ERASURES_PER_CALL } from '@meridian/global'
 import type { Erasure, LocateTenantRequest, TenantDataServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import type { Guard, Operation } from '@meridian/store'
 import {
   allowedRegions,
   formatTenant,
   homeTenant,
   invalidField,
   keyOfTenant,
-  keyspaceName,
-  MeridianError,
-  revision,
   tenantAtOrAbove,
 } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
+import { changeErasures, erasedMsOf, openedErasures, TENANT_RESTORE_PREFIX } from './erasure-list.ts'
+import { erasuresPrefix, plainKey } from './erasure-seal.ts'
 import { tenantKeyspace } from './keyspace.ts'
 
 // The commands that export, restore and erase a tenant work in the databases. These handlers give them their permission, their
 // audit records, and a list of erasures that outlasts the restore of any database.
 
-/** The last restore of a tenant in each keyspace. It is written only for the sake of its audit record. */
-const RESTORED_PREFIX = '/tenant-restore/'
 const PAGE_SIZE = 1000
 
 export function tenantDataHandlers(parts: () => ServerParts): HandlersOf<typeof TenantDataServiceDefinition> {
@@ -39,7 +35,7 @@ export function tenantDataHandlers(parts: () => ServerParts): HandlersOf<typeof 
         // The agent of a silent region may be known only as a peer of the others.
         agents: [...new Set(nodes.flatMap(({ nodeId, peers = [] }) => [nodeId, ...peers]))].toSorted(),
         residency: [...(allowedRegions(range) ?? [])],
-        erased: (await readErasure(server, name, signal)).erasedMs > 0,
+        erased: (await erasedMsOf(server, name, signal)) > 0,
       }
     },
 
@@ -47,31 +43,37 @@ export function tenantDataHandlers(parts: () => ServerParts): HandlersOf<typeof 
       const server = parts()
       const { range, ...name } = findTenant(server, request)
       if (!/^[\da-f]{64}$/.test(checksum)) throw invalidField('checksum', 'checksum: give 64 hexadecimal digits')
-      if (!done && (await readErasure(server, name, signal)).erasedMs > 0)
+      if (!done && (await erasedMsOf(server, name, signal)) > 0)
         throw invalidField('tenant', `tenant ${formatTenant(name.tenant)} was erased, so it cannot be restored`)
       const record = { ...name, rangeId: range.rangeId, checksum, state: done ? 'done' : 'begun' }
       const put = {
         kind: 'put',
-        key: RESTORED_PREFIX + name.keyspace,
+        key: TENANT_RESTORE_PREFIX + name.keyspace,
         value: Buffer.from(JSON.stringify(record)),
       } as const
-      if (!validateOnly) await commit(server, [{ put }], signal)
+      if (!validateOnly) await server.globalStore.txn({ guards: [], operations: [], audited: [put] }, signal)
       return {}
     },
 
     recordErasure: async ({ done, validateOnly, ...request }, { signal }) => {
       const server = parts()
       const { range, ...name } = findTenant(server, request)
-      const { erasedMs: before, guard } = await readErasure(server, name, signal)
-      const erasedMs = done && before > 0 ? before : Math.max(before + 1, Math.round(server.wallMs()))
-      const value = erasureCodec.encode({ ...name, erasedMs, rangeId: range.rangeId, state: done ? 'done' : 'begun' })
-      if (!validateOnly) await commit(server, [{ guard, put: { kind: 'put', key: guard.key, value } }], signal)
-      return { erasedMs }
+      const after = (before: number) => ({
+        ...name,
+        erasedMs: done && before > 0 ? before : Math.max(before + 1, Math.round(server.wallMs())),
+        rangeId: range.rangeId,
+        state: done ? 'done' : 'begun',
+      })
+      const [stored] = validateOnly ? [] : await changeErasures(server, [name], (_, before) => after(before), signal)
+      return { erasedMs: (stored ?? after(await erasedMsOf(server, name, signal))).erasedMs }
     },
 
     listErasures: async ({ keyspace, pageToken }, { signal }) => {
-      const { records } = await parts().globalStore.list(`${ERASED_PREFIX}${keyspaceName(keyspace)}/`, { signal })
-      const page = records.filter(({ key }) => key > pageToken).slice(0, PAGE_SIZE)
+      const { globalStore } = parts()
+      const { records } = await globalStore.list(erasuresPrefix(keyspace), { signal })
+      const page = (await openedErasures(globalStore, records, signal))
+        .filter(({ key }) => key > pageToken)
+        .slice(0, PAGE_SIZE)
       return {
         erasures: page.map(({ value }) => erasureCodec.decode(value)),
         nextPageToken: page[PAGE_SIZE - 1]?.key ?? '',
@@ -84,25 +86,15 @@ export function tenantDataHandlers(parts: () => ServerParts): HandlersOf<typeof 
       if (
         erasures.length > ERASURES_PER_CALL ||
         !erasures.every(isValid) ||
-        new Set(erasures.map(erasedKey)).size < erasures.length
+        new Set(erasures.map(plainKey)).size < erasures.length
       )
         throw invalidField(
           'erasures',
           `erasures: give at most ${ERASURES_PER_CALL} different tenants, each with its time`,
         )
-      const writes = await Promise.all(
-        erasures.map(async (erasure): Promise<Write[]> => {
-          const { erasedMs, guard } = await readErasure(server, erasure, signal)
-          if (erasedMs >= erasure.erasedMs) return []
-          return [
-            {
-              guard,
-              put: { kind: 'put', key: guard.key, value: erasureCodec.encode({ ...erasure, state: 'restored' }) },
-            },
-          ]
-        }),
-      )
-      await commit(server, writes.flat(), signal)
+      const ifLater = (erasure: Erasure, before: number) =>
+        erasure.erasedMs > before ? { ...erasure, state: 'restored' } : undefined
+      await changeErasures(server, erasures, ifLater, signal)
       return {}
     },
   }
@@ -119,38 +111,4 @@ function findTenant(
   if (tenant === undefined || tenant === homeTenant(type))
     throw invalidField('tenant', "the lowest tenant holds the global rows. Use PostgreSQL's own tools for it")
   return { keyspace, tenant, range: server.ownership.lookupLocal(keyspace, key) }
-}
-
-const erasedKey = ({ keyspace, tenant }: LocateTenantRequest): string =>
-  `${ERASED_PREFIX}${keyspaceName(keyspace)}/${Buffer.from(tenant).toString('hex')}`
-
-/** Reads when a tenant was erased, or 0. The guard holds while that is unchanged. */
-async function readErasure(
-  { globalStore }: ServerParts,
-  name: LocateTenantRequest,
-  signal: AbortSignal,
-): Promise<{ erasedMs: number; guard: Guard & { key: string } }> {
-  const key = erasedKey(name)
-  const record = await globalStore.get(key, { signal })
-  return {
-    erasedMs: record === undefined ? 0 : erasureCodec.decode(record.value).erasedMs,
-    guard: { kind: 'mod-revision', key, equals: record?.modRevision ?? revision(0n) },
-  }
-}
-
-interface Write {
-  readonly guard?: Guard
-  readonly put: Operation
-}
-
-async function commit(
-  { globalStore }: ServerParts,
-  writes: readonly Write[],
-
-  signal: AbortSignal,
-): Promise<void> {
-  if (writes.length === 0) return
-  const txn = { guards: writes.flatMap(({ guard }) => guard ?? []), operations: writes.map(({ put }) => put) }
-  const { committed } = await globalStore.txn(txn, signal)
-  if (!committed) throw new MeridianError('RANGE_BUSY', 'another command erases the same tenant. Try again')
 }

@@ -4,7 +4,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
 
 /**
  * The store key of each record. Store keys are ASCII text. A stream publishes all records under its published prefixes, and no
- * others.
+ * others. Of some records G has only the digest, and the regions have the value: see docs/internals/records.md.
  *
  * G:    /range/<keyspace>/<hex of start>   RangeDescriptor   (published)
  *       /member/<region>                   RegionRecord      (published)
@@ -17,8 +17,8 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /job-input/<operation id>          the tenants of a running job
  *       /last-placement                    written when a job of tenants begins
  *       /followed/<keyspace>               the regions that tenants have left by the policy that follows demand
- *       /erased/<keyspace>/<hex of tenant> an erased tenant
- *       /tenant-restore/<keyspace>         the last restore of a tenant, for the audit log
+ *       /erased/<keyspace>/<keyed hash>    an erased tenant, encrypted
+ *       /erasure-secret                    the key of both
  *       /backups/<place>                   a place of backups, with its schedule and its last good backup
  *       /subject/<kind>/<name>             SubjectRecord: the active version and the last rollout
  *       /deleted/<keyspace>                DeletedKeyspace
