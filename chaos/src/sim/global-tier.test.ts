@@ -146,6 +146,9 @@ async function start(release = RELEASE, followers = [1, 2]) {
     const all = records.map(({ key, value }) => `${key} ${text(value)}`).join()
     for (const tenant of ERASED) expect(all).not.toMatch(new RegExp(`${tenant}|${hex(tenant)}`))
     expect(await list('/erased/')).toHaveLength(ERASED.length)
+    const service = ask(TenantDataServiceDefinition)
+    const isErased = async (tenant: string) => (await answer(service.locateTenant({ keyspace, tenant }, CALL))).erased
+    expect([await isErased('gone-100'), await isErased('kept')]).toEqual([true, false])
   }
   const fill = async () => {
     await erase()
@@ -170,8 +173,6 @@ async function start(release = RELEASE, followers = [1, 2]) {
     const tenants = ask(TenantDataServiceDefinition, at)
     const { erasures } = await eventually(() => tenants.listErasures({ keyspace, pageToken: '' }, CALL))
     expect(erasures.map(({ tenant }) => tenant)).toEqual(ERASED)
-    const isErased = async (tenant: string) => (await answer(tenants.locateTenant({ keyspace, tenant }, CALL))).erased
-    expect([await isErased('gone-100'), await isErased('kept')]).toEqual([true, false])
     const records = await backup(at)
     expect(records.get(`/erased/${keyspace}/${hex('gone-100')}`)).toContain('"erasedMs":5')
     expect(records.get('/backups/main')).toContain(BUCKET)
@@ -227,6 +228,17 @@ test('a region with a new store gets the values back; a value that all have lost
   const audit = written.flatMap((each) => (each.kind === 'put' && each.key === '/audit' ? text(each.value) : []))
   expect(audit).toContainEqual(expect.stringMatching(/no region has the value.*\/webhook\/pager/))
   expect(await setWebhook('pager')).toMatchObject({ created: true })
+})
+
+test('a restore empties the stores of all regions, but for the values that the cluster keeps', async () => {
+  using _ = forgettableSignals()
+  const { world, ask, eventually, fill, expectWhole } = await start()
+  await fill()
+  const before = [0, 1, 2].map((at) => world.server(at))
+  await eventually(() => ask(BackupServiceDefinition).beginRestore({ incarnation: 2n, ranges: 0 }, CALL))
+  await world.until('the restarts', () => before.every((server, at) => server !== world.server(at)))
+  await world.pass(5000)
+  await expectWhole(2)
 })
 
 test('without a second region, a secret is refused, and another value waits in the global tier', async () => {
