@@ -123,3 +123,9 @@ export { stepsWith, works } from './membership/member-steps.ts'
 export type { MemberStep } from './membership/member-steps.ts'
 /** @internal */
 export { doMemberStep } from './membership/members.ts'
+/** @internal */
+export { untilPayloads } from './elect-while.ts'
+/** @internal */
+export { isPayloadRecord } from './payload-view.ts'
+/** @internal */
+export { ERASURE_SECRET_KEY } from './restore/erasures.ts'

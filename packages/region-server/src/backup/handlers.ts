@@ -1,4 +1,13 @@
-import { beginRestore, decodeAccess, endRestore, restoreAccess, restoreRanges } from '@meridian/global'
+import {
+  beginRestore,
+  decodeAccess,
+  endRestore,
+  ERASED_PREFIX,
+  ERASURE_SECRET_KEY,
+  isPayloadRecord,
+  restoreAccess,
+  restoreRanges,
+} from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import { formatTimestamp, parseTimestamp } from '@meridian/hlc'
 import type { HybridClock } from '@meridian/hlc'
@@ -6,7 +15,7 @@ import { toWireRecord } from '@meridian/protocol'
 import type { BackupServiceDefinition, WireRecord } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import { cutStore } from '@meridian/store'
-import type { Store } from '@meridian/store'
+import type { Store, StoreRecord } from '@meridian/store'
 import {
   decodeIncarnation,
   decodeRange,
@@ -16,13 +25,16 @@ import {
   keyOfBytes,
   MeridianError,
   messageOf,
+  PAYLOAD_PREFIX,
   RELEASE,
   revision,
 } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
+import type { GlobalStore } from '../payloads/global-store.ts'
 import { restoreSchema } from '../rollouts/restore-schema.ts'
 import { restoreSubjects } from '../rollouts/restore-subjects.ts'
 import type { Rollouts } from '../rollouts/rollouts.ts'
+import { openedErasures } from '../tenants/erasure-list.ts'
 
 /** What a caller sent, read. @throws MeridianError INVALID_ARGUMENT */
 function given<T>(read: () => T): T {
@@ -37,13 +49,29 @@ function given<T>(read: () => T): T {
 const CHUNK_BYTES = 512 * 1024
 
 export interface BackupParts {
-  readonly globalStore: Store
+  readonly globalStore: GlobalStore
   readonly globalView: Pick<GlobalView, 'regions' | 'clusterVersion' | 'mirror'>
   readonly region: RegionId
   readonly rollouts: Pick<Rollouts, 'texts'>
   readonly regionStore: Store
   readonly hlc: HybridClock
   readonly wallMs: () => number
+}
+
+/** What no backup has as it is stored. */
+const LEFT_OUT = [...EVENT_PREFIXES, PAYLOAD_PREFIX, ERASURE_SECRET_KEY, ERASED_PREFIX]
+
+/** A backup must be whole without the cluster, so it has values in place of digests, and erasures that need no secret. */
+async function forBackup(
+  store: GlobalStore,
+  stored: readonly StoreRecord[],
+  signal: AbortSignal,
+): Promise<readonly Pick<StoreRecord, 'key' | 'value'>[]> {
+  const records: StoreRecord[] = []
+  for (const record of stored.filter(({ key }) => !LEFT_OUT.some((prefix) => key.startsWith(prefix))))
+    records.push(isPayloadRecord(record.key) ? await store.resolve(record, signal) : record)
+  const erasures = stored.filter(({ key }) => key.startsWith(ERASED_PREFIX))
+  return [...records, ...(await openedErasures(store, erasures, signal))]
 }
 
 export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof BackupServiceDefinition> {
@@ -68,8 +96,7 @@ export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof Back
       const listing = await tierOf(request).list('', { revision: revision(request.revision), signal })
       let records: WireRecord[] = []
       let bytes = 0
-      for (const { key, value } of listing.records) {
-        if (EVENT_PREFIXES.some((prefix) => key.startsWith(prefix))) continue
+      for (const { key, value } of await forBackup(parts().globalStore, listing.records, signal)) {
         records.push(toWireRecord(key, value))
         bytes += key.length + value.length
         if (bytes < CHUNK_BYTES) continue

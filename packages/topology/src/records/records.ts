@@ -4,7 +4,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
 
 /**
  * The store key of each record. Store keys are ASCII text. A stream publishes all records under its published prefixes, and no
- * others.
+ * others. Of some records G has only the digest, and the regions have the value: see docs/internals/records.md.
  *
  * G:    /range/<keyspace>/<hex of start>   RangeDescriptor   (published)
  *       /member/<region>                   RegionRecord      (published)
@@ -17,8 +17,8 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /job-input/<operation id>          the tenants of a running job
  *       /last-placement                    written when a job of tenants begins
  *       /followed/<keyspace>               the regions that tenants have left by the policy that follows demand
- *       /erased/<keyspace>/<hex of tenant> an erased tenant
- *       /tenant-restore/<keyspace>         the last restore of a tenant, for the audit log
+ *       /erased/<keyspace>/<keyed hash>    an erased tenant, encrypted
+ *       /erasure-secret                    the key of both
  *       /backups/<place>                   a place of backups, with its schedule and its last good backup
  *       /subject/<kind>/<name>             SubjectRecord: the active version and the last rollout
  *       /deleted/<keyspace>                DeletedKeyspace
@@ -39,6 +39,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /text/<digest>, /text-index/...    texts and manifests of versions
  *       /events/<source>/...               the last events of the global tier and of each region; in G below cluster version 5
  *       /webhook-state/<name>              how far the deliveries of a webhook are
+ *       /payload/<digest>                  the value of a record of which G has only the digest
  *       /balance                           whether balancing is paused
  *       /stamp, /inc
  *       /inc/store                         StoreIdentity
@@ -105,7 +106,8 @@ export const JOB_INPUT_PREFIX = '/job-input/'
 export const jobInputKey = (operation: OperationId): string => JOB_INPUT_PREFIX + operation
 /** Each job of tenants compares and writes it when it begins, so none overlooks another. */
 export const LAST_PLACEMENT_KEY = '/last-placement'
-export const followedKey = (keyspace: KeyspaceName): string => `/followed/${keyspace}`
+export const FOLLOWED_PREFIX = '/followed/'
+export const followedKey = (keyspace: KeyspaceName): string => FOLLOWED_PREFIX + keyspace
 export const DELETED_PREFIX = '/deleted/'
 export const deletedKey = (keyspace: KeyspaceName): string => DELETED_PREFIX + keyspace
 export const EVENTS_PREFIX = '/events/'
