@@ -27,6 +27,11 @@ function world(leasesOnDemand = false) {
     electedMs: 0,
     hasController: true,
     isOlder: false,
+    reconnectSpreadMs: undefined as number | undefined,
+    /** Until when each channel opens no connection. */
+    heldMs: new Map<string, number>(),
+    /** The servers that got a call, or would have if they were up. */
+    dialled: [] as string[],
     leaseMs: 6000,
     /** Renewals of a node that has applied less are refused. */
     awaited: 0n,
@@ -41,8 +46,12 @@ function world(leasesOnDemand = false) {
     remainingMs: 8600 - (clock.nowMs() % 2000),
     confirmed: [{ ...LED, remainingMs: 0, minSchema: region.minSchema }],
   })
+  function dials(server: string): boolean {
+    return clock.nowMs() >= (region.heldMs.get(server) ?? 0) && region.dialled.push(server) > 0
+  }
   async function unary(server: string, method: string, request: RenewNodeRequest, { signal, timeoutMs }: UnaryOptions) {
     region.calls.push(method)
+    if (!dials(server)) throw new MeridianError('UNAVAILABLE', 'held off')
     if (region.stopped.has(server)) throw new MeridianError('UNAVAILABLE', 'connection refused')
     if (region.starting.has(server) || (method === 'RenewNode' && region.answerMs > timeoutMs)) {
       await clock.sleep(timeoutMs, signal)
@@ -59,10 +68,10 @@ function world(leasesOnDemand = false) {
       if (clock.nowMs() < region.electedMs) throw new MeridianError('NOT_CONTROLLER', 'no controller')
     }
     await clock.sleep(region.answerMs, signal)
-    const { leaseMs, awaited, isOlder } = region
+    const { leaseMs, awaited, isOlder, reconnectSpreadMs } = region
     const details = { behind: String(awaited), leaseMs: String(leaseMs) }
     if (request.appliedRevision < awaited) throw new MeridianError('UNAVAILABLE', 'the node is behind', { details })
-    return { leaseMs, confirmation: isOlder ? undefined : confirmation() }
+    return { leaseMs, reconnectSpreadMs, confirmation: isOlder ? undefined : confirmation() }
   }
   async function* stream(server: string, signal: AbortSignal) {
     const revision = await unlessAborted(region.assignments.promise, signal)
@@ -76,6 +85,7 @@ function world(leasesOnDemand = false) {
       address,
       unary: (_, { name }, request, options) => unary(address, name, request as RenewNodeRequest, options),
       stream: (_service, _method, _request, { signal }) => stream(address, signal),
+      holdOff: (ms) => void region.heldMs.set(address, clock.nowMs() + ms),
       stopRedialling: () => void region.calls.push(`stop dialling ${address}`),
       [Symbol.asyncDispose]: () => Promise.resolve(),
     }) as Channel
@@ -169,6 +179,39 @@ test('a node that has found another server stops dialling the one that is down',
   region.assignments.resolve(7n)
   await pass(1000)
   expect(region.calls).toContain(`stop dialling ${HOME}`)
+})
+
+test.each([
+  ['small', undefined, 2500],
+  ['large', 5000, 5000],
+])('a node of a %s region is back soon after a partition', async (_, reconnectSpreadMs, withinMs) => {
+  const { region, nodeLease, clock, pass } = world()
+  region.reconnectSpreadMs = reconnectSpreadMs
+  await pass(1000)
+  region.stopped = new Set(SERVERS)
+  await pass(12_000)
+  region.stopped.clear()
+  await pass(withinMs)
+  expect(nodeLease.check(clock.nowMs())).toBe(true)
+})
+
+test.each([
+  [[], [HOME]],
+  [[HOME], [HOME, SECOND]],
+])('a node of a large region dials seldom, and one server at a time, if these stay down: %j', async (down, dialled) => {
+  const { region, pass } = world()
+  region.reconnectSpreadMs = 5000
+  await pass(1000)
+  region.stopped = new Set(SERVERS)
+  await pass(9000)
+  region.dialled = []
+  // Each pause is 4,500 ms here.
+  await pass(9000)
+  expect(region.dialled).toEqual([HOME, SECOND, THIRD, HOME, SECOND, THIRD])
+  Object.assign(region, { stopped: new Set(down), dialled: [] })
+  await pass(5000)
+  expect([...new Set(region.dialled)]).toEqual(dialled)
+  expect(await pass(20_000)).toMatchObject({ isLeased: true })
 })
 
 test('a node at rest only renews, unless its server is too old to confirm with a renewal', async () => {

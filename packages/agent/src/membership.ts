@@ -137,6 +137,8 @@ export class Membership {
   #confirmAt: string | undefined
   /** The controller extends the lease once this revision is applied. */
   #awaitedRevision: bigint | undefined
+  /** From the last renewal. 0 in a small region. */
+  #reconnectSpreadMs = 0
   /** The pairs of the last confirmation that have an active schema version. */
   #demands: readonly (RangeGeneration & KeyspaceSchema)[] = []
 
@@ -351,10 +353,11 @@ export class Membership {
               ranges: question.ranges,
               ...this.#heldSchemas(),
             }
-            const { leaseMs, confirmation } = await client.renewNode(request, {
+            const { leaseMs, confirmation, reconnectSpreadMs } = await client.renewNode(request, {
               timeoutMs: MEMBERSHIP_LIMITS.renewalCallMs,
               signal: unneeded,
             })
+            this.#reconnectSpreadMs = reconnectSpreadMs ?? 0
             return { sentMs, leaseMs, question, confirmation, jumps, forgoesLease, isExtra }
           }),
         )
@@ -383,7 +386,7 @@ export class Membership {
         if (isMeridianError(error, 'VERSION_MISMATCH')) throw error
         log.warn({ err: error }, 'lease not renewed')
         const awaited = awaitedBy(error)
-        if (awaited === undefined) await this.#backOff(failures++, signal)
+        if (awaited === undefined) await this.#beforeRetry(servers, failures++, signal)
         else if (awaited.revision > this.#appliedRevision) {
           // Only the assignments help. Quick retries of thousands of nodes would keep the server from sending them.
           this.#awaitedRevision = awaited.revision
@@ -398,6 +401,23 @@ export class Membership {
         }
       }
     }
+  }
+
+  /** A node retries quickly while it has a lease to lose, or a connection. Only the handshakes of a large region need spreading. */
+  async #beforeRetry(servers: ServerChoice, failures: number, signal: AbortSignal): Promise<void> {
+    const { nodeId, clock, random, nodeLease } = this.#options
+    const [api, spreadMs] = [servers.renewals, this.#reconnectSpreadMs]
+    if (spreadMs === 0 || nodeLease.check(clock.nowMs()) || api.isConnected) {
+      // The server to which it has reconnected may reach no controller.
+      api.holdOff(0)
+      return await this.#backOff(failures, signal)
+    }
+    const call = { timeoutMs: MEMBERSHIP_LIMITS.reconnectCallMs, signal }
+    await api.reconnect(
+      () => clock.sleep(spreadMs * random(), signal),
+      (client) => client.confirmRanges({ nodeId, ranges: [] }, call),
+    )
+    servers.followRenewals()
   }
 
   /** Asks for what renewals do not bring in time. They need the controller and its store, but any server can confirm. */

@@ -116,6 +116,40 @@ export class RegionApi {
     }
   }
 
+  get isConnected(): boolean {
+    return this.#addresses.some((address) => this.#pool.channel(address).isConnected?.() === true)
+  }
+
+  /** Keeps all loops of the node from connecting to any server but `except` for this time, ms. */
+  holdOff(ms: number, except?: string): void {
+    for (const address of this.#addresses) this.#pool.channel(address).holdOff?.(address === except ? 0 : ms)
+  }
+
+  /**
+   * Resolves once a server answers `probe`, and goes on with that server. Only one server is dialled at a time, and each round
+   * begins with `pause`. Otherwise each node would make a handshake with each server in the second in which a partition heals.
+   */
+  async reconnect(pause: () => Promise<void>, probe: (client: NodeServiceClient) => Promise<unknown>): Promise<void> {
+    try {
+      for (;;) {
+        this.holdOff(Infinity)
+        await pause()
+        for (const address of this.#addresses) {
+          this.use(address)
+          this.holdOff(Infinity, address)
+          const isAnswered = await probe(this.client).then(
+            () => true,
+            (error: unknown) => !asksElsewhere(error),
+          )
+          if (isAnswered) return this.holdOff(MEMBERSHIP_LIMITS.reconnectCallMs, address)
+        }
+      }
+    } catch (error) {
+      this.holdOff(0)
+      throw error
+    }
+  }
+
   /** Otherwise all nodes would connect to a server in the second in which it starts, although none needs it yet. */
   stopRedialling(): void {
     for (const address of this.#addresses) this.#pool.channel(address).stopRedialling?.()

@@ -4,7 +4,14 @@ import { authorizeBy, Confinement, globalHandlers, OwnershipService } from '@mer
 import { keepCeiling } from '@meridian/hlc'
 import { LoopScope, SideDuties } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
-import { Assignments, NodeRegistry, REGION_TIMING, regionalHandlers, RegionController } from '@meridian/region'
+import {
+  Assignments,
+  isLargeRegion,
+  NodeRegistry,
+  REGION_TIMING,
+  regionalHandlers,
+  RegionController,
+} from '@meridian/region'
 import type { LargeRegionLimits } from '@meridian/region'
 import { ChannelPool, FaultGate, gated, withLimits } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
@@ -190,6 +197,7 @@ async function open(
   const feed = await openFeed(options, tiers, pool, hlc, running)
   const { router, others } = feed
 
+  const isLarge = (): boolean => isLargeRegion(regionView.nodes.size, options.limits)
   const nodesOf: ServerParts['nodesOf'] = (of) => {
     if (of === region) return regionView.nodeRecords()
     return router.knownMap(of)?.nodes.values()
@@ -348,6 +356,7 @@ async function open(
     inventory: new Inventory({ region, globalView, regionView, router }),
     registry: new NodeRegistry({ region, store: regionStore, view: regionView, writer }),
     ...nodeParts({ controller, assignments, pool, clock, scope, closing }),
+    isLarge,
     clusterVersion: () => globalView.clusterVersion,
     copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),
     isServed: (page, shard, abort) => leaderServes(positions, regionView.nodes, page, shard, abort),

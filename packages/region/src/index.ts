@@ -25,6 +25,8 @@ export { shardsStopped } from './pages/shards-stopped.ts'
 export { replicaCounts, replicasUp } from './pages/replica-counts.ts'
 export type { ReplicaCounts } from './pages/replica-counts.ts'
 export { REGION_TIMING } from './region-timing.ts'
+/** @internal */
+export { isLargeRegion } from './region-timing.ts'
 export type { LargeRegionLimits, RegionTiming } from './region-timing.ts'
 export { REGION_VIEW_PREFIXES, RegionView } from './region-view.ts'
 export type { StoredPage } from './region-view.ts'

@@ -2,9 +2,15 @@
 export interface LargeRegionLimits {
   /** Default: `LISTED_NODES_MAX`. */
   readonly listedNodesMax?: number | undefined
+  /** See `isLargeRegion`. */
+  readonly smallNodesMax?: number | undefined
   /** See `shortlists`, which has the default. */
   readonly shortlistNodes?: number | undefined
 }
+
+/** Whether the handshakes and connections of so many nodes are a burden for one server. */
+export const isLargeRegion = (nodes: number, { smallNodesMax = 128 }: LargeRegionLimits = {}): boolean =>
+  nodes > smallNodesMax
 
 /** Timing of the controller of a region, ms. Servers may have different values. */
 export interface RegionTiming extends LargeRegionLimits {

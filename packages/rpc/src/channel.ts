@@ -36,6 +36,9 @@ export interface Channel extends AsyncDisposable {
   prepare?(service: ServiceDefinition): void
   /** A channel that could not connect tries again every second, for ever. This ends that until its next call. */
   stopRedialling?(): void
+  isConnected?(): boolean
+  /** For this time, ms, the channel opens no connection, and a call that needs one fails with UNAVAILABLE. 0 ends that. */
+  holdOff?(ms: number): void
   unary<M extends MethodDefinition>(
     service: ServiceDefinition,
     method: M,

@@ -36,6 +36,7 @@ export class GrpcChannel implements Channel {
   readonly #clients: { readonly roles: readonly Role[]; readonly client: Client }[] = []
   readonly #periodic = new PeriodicCalls()
   #isClosed = false
+  #heldUntilMs = -Infinity
   readonly #hlc: MessageClock | undefined
   readonly #login: Via['login']
 
@@ -90,11 +91,32 @@ export class GrpcChannel implements Channel {
   }
 
   stopRedialling(): void {
+    this.#closeClients((state) => state === connectivityState.TRANSIENT_FAILURE)
+  }
+
+  isConnected(): boolean {
+    return this.#clients.some(({ client }) => stateOf(client) === connectivityState.READY)
+  }
+
+  holdOff(ms: number): void {
+    this.#heldUntilMs = performance.now() + ms
+    if (ms > 0) this.#closeClients((state) => state !== connectivityState.READY)
+  }
+
+  #closeClients(isUnwanted: (state: connectivityState) => boolean): void {
     for (const each of this.#clients.splice(0)) {
-      const state = each.client.getChannel().getConnectivityState(false)
-      if (state === connectivityState.TRANSIENT_FAILURE) each.client.close()
+      if (isUnwanted(stateOf(each.client))) each.client.close()
       else this.#clients.push(each)
     }
+  }
+
+  /** The error for a call that would have to connect during `holdOff`. */
+  #refusal(): MeridianError | undefined {
+    if (performance.now() >= this.#heldUntilMs || this.isConnected()) return undefined
+    return new MeridianError(
+      'UNAVAILABLE',
+      `${this.address}: not sent, because this process waits before it reconnects`,
+    )
   }
 
   unary<M extends MethodDefinition>(
@@ -103,6 +125,8 @@ export class GrpcChannel implements Channel {
     request: RequestOf<M>,
     options: UnaryOptions,
   ): Promise<ResponseOf<M>> {
+    const refusal = this.#refusal()
+    if (refusal !== undefined) return Promise.reject(refusal)
     if (this.#fitsStream(options)) return this.#onStream(service, method, request, options)
     const send = (metadata: Metadata): Promise<ResponseOf<M>> => {
       if (this.#via.reason) metadata.set(REASON_HEADER, Buffer.from(this.#via.reason))
@@ -191,6 +215,8 @@ export class GrpcChannel implements Channel {
     options: StreamOptions,
   ): AsyncGenerator<ResponseOf<M>> {
     options.signal.throwIfAborted()
+    const refusal = this.#refusal()
+    if (refusal !== undefined) throw refusal
     const metadata = this.#login === undefined ? new Metadata() : await withLogin(this.#login)
     if (options.forwarding !== undefined) forward(metadata, options.forwarding)
     const call = withConnectLimits(() =>
@@ -221,6 +247,8 @@ export class GrpcChannel implements Channel {
     return Promise.resolve()
   }
 }
+
+const stateOf = (client: Client): connectivityState => client.getChannel().getConnectivityState(false)
 
 function forward(metadata: Metadata, { caller, reason }: Forwarding): void {
   if (caller !== undefined) metadata.set(FORWARDED_HEADER, forwardingFor(caller))

@@ -23,6 +23,22 @@ async function refused(open: AsyncDisposableStack) {
   return { channel, call, dials: () => dials }
 }
 
+it('a channel that holds off dials for no call, until it may again', async () => {
+  await using open = new AsyncDisposableStack()
+  const held = await refused(open)
+  held.channel.holdOff(Infinity)
+  const before = held.dials()
+  const other = await refused(open)
+  await expect.poll(() => held.call().then(other.dials), { timeout: 30_000 }).toBeGreaterThan(5)
+  const after = held.dials()
+  // One attempt was due already.
+  expect(after).toBeLessThanOrEqual(before + 1)
+  expect(held.channel.isConnected()).toBe(false)
+  held.channel.holdOff(0)
+  await held.call()
+  expect(held.dials()).toBeGreaterThan(after)
+})
+
 it('a channel dials a lost server without any call, unless it was told to stop', async () => {
   await using open = new AsyncDisposableStack()
   const told = await refused(open)

@@ -43,6 +43,8 @@ export interface Profile {
   readonly upkeep?: boolean
   /** The seed lowers the numbers of nodes above which a region works in the ways of a large one. */
   readonly lowLimits?: boolean
+  /** Regions treat the connections of their nodes as large ones do. */
+  readonly actsLarge?: boolean
   /** The first region is lost (`faults/losses.ts`), and the seed picks one of these for its range. */
   readonly aftermaths?: readonly (readonly AftermathStep[])[]
   /** An operator sets residency rules and changes standbys (`workload/rule-setter.ts`), and the values on disks are recorded. */

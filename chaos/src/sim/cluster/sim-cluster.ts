@@ -71,7 +71,8 @@ export class SimCluster {
     const limits = SimRandom.of(seed, 'limits')
     // With the higher number, a region changes its ways whenever a node dies or returns.
     const listedNodesMax = limits.pick([0, profile.nodesPerRegion - 1])
-    this.limits = profile.lowLimits ? { listedNodesMax, shortlistNodes: 1 + limits.int(6) } : undefined
+    const smallNodesMax = profile.actsLarge ? 0 : undefined
+    this.limits = profile.lowLimits ? { listedNodesMax, shortlistNodes: 1 + limits.int(6), smallNodesMax } : undefined
     this.#store(
       'g',
       this.plans.map(({ region }) => ({ name: `g/${region}`, title: region, region })),

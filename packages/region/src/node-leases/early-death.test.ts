@@ -69,6 +69,12 @@ describe('a node whose stream broke (R25)', () => {
     expect(await inTurn.downAfterKill('c')).toEqual(['a', 'b'])
   })
 
+  it('is waited for if more streams break than are probed, although the probed nodes are few in a large region', async () => {
+    const ids = Array.from({ length: 330 }, (_, at) => `n${at}`)
+    await using world = await region(ids.map((id, at) => `${id}@z${at % 3}`).join(' '))
+    expect(await world.downAfterKill(...ids.slice(0, 165))).toEqual([])
+  })
+
   it('is waited for if no majority would be left', async () => {
     await using world = await region('a@z1 b@z2')
     expect(await world.downAfterKill('a')).toEqual([])

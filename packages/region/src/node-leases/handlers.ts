@@ -33,7 +33,12 @@ export interface NodeParts {
   readonly regionView: Pick<RegionView, 'nodes'>
   /** The cluster version: the newest format that may be written. */
   readonly clusterVersion: () => number
+  /** See `isLargeRegion`. */
+  readonly isLarge: () => boolean
 }
+
+/** Over this time the nodes of a large region return after a partition, ms. It is half of the grace period in `recovery.ts`. */
+const RECONNECT_SPREAD_MS = 5000
 
 /** The handler of `ConfirmRanges`, which belongs to the global tier. */
 export type ConfirmRanges = HandlersOf<typeof NodeServiceDefinition>['confirmRanges']
@@ -87,7 +92,7 @@ export function nodeHandlers(
     },
 
     renewNode: async (request, call) => {
-      const { relay, registry, regionView, clusterVersion } = parts()
+      const { relay, registry, regionView, clusterVersion, isLarge } = parts()
       const renewal = fromWireRenewal(request)
       const node = regionView.nodes.get(renewal.nodeId)?.node
       // The cluster version may have risen while the node registered: no commit can compare records of both tiers.
@@ -98,7 +103,8 @@ export function nodeHandlers(
       if (!sameSchemas(node?.schemas, schemas))
         await registry.noteSchemas(renewal.nodeId, renewal.nodeEpoch, schemas, call.signal)
       const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
-      return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation }
+      const reconnectSpreadMs = isLarge() ? RECONNECT_SPREAD_MS : undefined
+      return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation, reconnectSpreadMs }
     },
 
     // It reads memory only, so it goes on without the region's store.

@@ -26,19 +26,23 @@ export interface NodeProbesOptions {
 export class NodeProbes {
   readonly #options: NodeProbesOptions
   readonly #lost = new Map<NodeId, LostLife>()
+  /** When a stream last broke while no further node could be probed. */
+  #overflowMs = -Infinity
 
   constructor(options: NodeProbesOptions) {
     this.#options = options
   }
 
+  /** Empty while more streams break than are probed: in a large region, the probed nodes alone would look like a small fault. */
   get lost(): LostLife[] {
-    return [...this.#lost.values()]
+    return this.#options.clock.nowMs() - this.#overflowMs < PROBING_MS_MAX ? [] : [...this.#lost.values()]
   }
 
   begin(id: NodeId): void {
     const { view, clock, scope } = this.#options
     const node = view.nodes.get(id)?.node
-    if (node?.status !== 'up' || this.#lost.has(id) || this.#lost.size >= RegionLimits.nodesPerTxnMax) return
+    if (node?.status !== 'up' || this.#lost.has(id)) return
+    if (this.#lost.size >= RegionLimits.nodesPerTxnMax) return void (this.#overflowMs = clock.nowMs())
     this.#lost.set(id, { nodeId: id, nodeEpoch: node.nodeEpoch, isRefused: false })
     scope.start('probe', (signal) =>
       withTimeLimit(clock, PROBING_MS_MAX, (late) => this.#probe(node, late), signal)

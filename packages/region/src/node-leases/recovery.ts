@@ -6,6 +6,8 @@
 
 /** A grace period ends after this many times its length, so that nodes which keep coming and going cannot shield a dead one. */
 const EXTENSIONS_MAX = 6
+/** So many returns are a recovery, however many nodes are missing. The handshakes of a tenth of 5,000 nodes take seconds. */
+const RETURNS_ENOUGH = 100
 
 export interface Recovery {
   /** The most nodes that were missing at once since the last return. Those that were declared dead since do not count. */
@@ -18,11 +20,13 @@ export const isInGrace = (recovery: Recovery | undefined, nowMs: number): boolea
   nowMs < (recovery?.grace?.untilMs ?? -Infinity)
 
 /**
- * Begins or extends the grace period if more than a tenth of the missing nodes has returned. Fewer prove nothing, because among
- * many healthy nodes some are always late for a moment.
+ * Begins or extends the grace period if more than a tenth of the missing nodes has returned, or `RETURNS_ENOUGH`. Fewer prove
+ * nothing, because among many healthy nodes some are always late for a moment.
  */
 export function noteReturns(before: Recovery, missing: number, nowMs: number, graceMs: number): Recovery {
-  if (missing * 10 >= before.missing * 9) return { ...before, missing: Math.max(missing, before.missing) }
+  const returned = before.missing - missing
+  if (returned * 10 <= before.missing && returned < RETURNS_ENOUGH)
+    return { ...before, missing: Math.max(missing, before.missing) }
   const sinceMs = before.grace?.sinceMs ?? nowMs
   return { missing, grace: { sinceMs, untilMs: Math.min(nowMs + graceMs, sinceMs + EXTENSIONS_MAX * graceMs) } }
 }

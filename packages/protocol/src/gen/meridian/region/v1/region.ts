@@ -99,7 +99,14 @@ export interface RenewNodeResponse {
   /** Revision of the region's store that holds the renewal. */
   revision: bigint;
   /** The answer for `ranges`. Absent if there are none, and from older servers. */
-  confirmation: ConfirmRangesResponse | undefined;
+  confirmation:
+    | ConfirmRangesResponse
+    | undefined;
+  /**
+   * Only in a large region. A node that has lost its lease and all its connections should pause for a random part of this time
+   * before each attempt to connect. Then thousands of nodes do not return at once when a partition heals.
+   */
+  reconnectSpreadMs?: number | undefined;
 }
 
 export interface EndNodeLifeRequest {
@@ -813,7 +820,7 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
 };
 
 function createBaseRenewNodeResponse(): RenewNodeResponse {
-  return { leaseMs: 0, revision: 0n, confirmation: undefined };
+  return { leaseMs: 0, revision: 0n, confirmation: undefined, reconnectSpreadMs: undefined };
 }
 
 export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
@@ -829,6 +836,9 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
     }
     if (message.confirmation !== undefined) {
       ConfirmRangesResponse.encode(message.confirmation, writer.uint32(26).fork()).join();
+    }
+    if (message.reconnectSpreadMs !== undefined) {
+      writer.uint32(32).uint32(message.reconnectSpreadMs);
     }
     return writer;
   },
@@ -868,6 +878,14 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
             }
 
             message.confirmation = ConfirmRangesResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.reconnectSpreadMs = reader.uint32();
             continue;
           }
         }
