@@ -32,6 +32,8 @@ function world(leasesOnDemand = false) {
     heldMs: new Map<string, number>(),
     /** The servers that got a call, or would have if they were up. */
     dialled: [] as string[],
+    /** The server of the last stream of assignments. */
+    watched: '',
     leaseMs: 6000,
     /** Renewals of a node that has applied less are refused. */
     awaited: 0n,
@@ -74,11 +76,13 @@ function world(leasesOnDemand = false) {
     return { leaseMs, reconnectSpreadMs, confirmation: isOlder ? undefined : confirmation() }
   }
   async function* stream(server: string, signal: AbortSignal) {
+    region.watched = server
     const revision = await unlessAborted(region.assignments.promise, signal)
     if (region.starting.has(server)) await aborted(signal)
     if (region.stopped.has(server) || signal.aborted) return
     yield { complete: true, shards: [], removed: [], revision, digest: 0n, trace: '' }
-    await new Promise(() => {})
+    await aborted(signal)
+    signal.throwIfAborted()
   }
   const connect = (address: string) =>
     ({
@@ -212,6 +216,27 @@ test.each([
   await pass(5000)
   expect([...new Set(region.dialled)]).toEqual(dialled)
   expect(await pass(20_000)).toMatchObject({ isLeased: true })
+})
+
+test.each([0, 700, 1400, 2100])(
+  'the stream leaves a silent server before a ping is missed, %d ms into a pause',
+  async (ms) => {
+    const { region, pass } = world()
+    region.assignments.resolve(7n)
+    await pass(5000 + ms)
+    region.starting.add(HOME)
+    await pass(5100)
+    expect(region.watched).toBe(SECOND)
+  },
+)
+
+test('the stream stays with a server that only lacks a controller', async () => {
+  const { region, clock, pass } = world()
+  region.assignments.resolve(7n)
+  await pass(5000)
+  region.electedMs = clock.nowMs() + 5000
+  await pass(10_000)
+  expect(region.watched).toBe(HOME)
 })
 
 test('a node at rest only renews, unless its server is too old to confirm with a renewal', async () => {

@@ -338,6 +338,7 @@ export class Membership {
         // for.
         const answered = await this.#renewalSleep.during(signal, (cut) =>
           api.askOverlapping(clock, mayCut ? cut : signal, async (client, unneeded) => {
+            void servers.checkStream(signal)
             // Read for each attempt, before sending: the lease counts from here.
             const sentMs = clock.nowMs()
             const { jumps } = guard

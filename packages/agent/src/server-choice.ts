@@ -11,6 +11,9 @@ export interface ServerChoiceOptions {
   readonly random: () => number
 }
 
+/** Renewals may stay with another server for long, so the server of the stream is asked only once in this time, ms. */
+const CHECK_EVERY_MS = 5000
+
 /**
  * Which server one life of a node talks to. That is its home server if possible, so the nodes of a region are spread evenly. The
  * stream of assignments moves first, and the renewals follow when it works. So no renewal waits for a handshake.
@@ -22,6 +25,8 @@ export class ServerChoice {
   readonly #watching: InterruptibleSleep
   /** Whether the present stream has brought a message. */
   #isHeard = false
+  /** When `checkStream` last asked the server of the stream. */
+  #checkedMs = -Infinity
 
   constructor(options: ServerChoiceOptions) {
     this.#options = options
@@ -65,6 +70,23 @@ export class ServerChoice {
   /** A stream that has not opened goes to the server that answers the renewals. */
   followRenewals(): void {
     if (!this.#isHeard && this.#stream.address !== this.renewals.address) this.#moveStream(this.renewals.address)
+  }
+
+  /**
+   * Call it with each renewal. If that goes to another server than the stream, the stream's server may be gone. Then the stream
+   * follows the renewals: the node would get no assignments until its connection has missed a ping. Never rejects.
+   */
+  async checkStream(signal: AbortSignal): Promise<void> {
+    const { nodeId, clock } = this.#options
+    const { address } = this.#stream
+    if (!this.#isHeard || address === this.renewals.address || clock.nowMs() - this.#checkedMs < CHECK_EVERY_MS) return
+    this.#checkedMs = clock.nowMs()
+    try {
+      const call = { timeoutMs: MEMBERSHIP_LIMITS.regionCallMs, signal }
+      await this.#stream.client.confirmRanges({ nodeId, ranges: [] }, call)
+    } catch {
+      if (this.#stream.address === address && this.renewals.address !== address) this.#moveStream(this.renewals.address)
+    }
   }
 
   #moveStream(address: string): void {

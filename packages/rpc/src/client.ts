@@ -4,7 +4,7 @@ import type { MessageClock } from '@meridian/hlc'
 import { currentTrace, serverCheck, tracedFrom } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
 import { servedBy } from '@meridian/protocol'
-import { hasRole, isProxied, MeridianError, ROLES } from '@meridian/topology'
+import { hasRole, identityIn, isProxied, MeridianError, ROLES } from '@meridian/topology'
 import type { Role } from '@meridian/topology'
 import type { Channel, Forwarding, StreamOptions, UnaryOptions } from './channel.ts'
 import { withAnswerLimits, withConnectLimits } from './connect-limit.ts'
@@ -12,13 +12,7 @@ import { methodPath, PERIODIC_SUFFIX } from './definition.ts'
 import type { MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from './definition.ts'
 import { fromServiceError } from './errors.ts'
 import { forwardingFor } from './forwarded.ts'
-import {
-  ANSWER_BYTES_MAX,
-  FLOW_CONTROL_WINDOW_BYTES,
-  KEEPALIVE_MS,
-  KEEPALIVE_TIMEOUT_MS,
-  MESSAGE_BYTES_MAX,
-} from './limits.ts'
+import { ANSWER_BYTES_MAX, FLOW_CONTROL_WINDOW_BYTES, KEEPALIVE, MESSAGE_BYTES_MAX, NODE_KEEPALIVE } from './limits.ts'
 import { PeriodicCalls } from './periodic-calls.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
 import { ACCESS_TOKEN_HEADER, FORWARDED_HEADER, INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
@@ -65,6 +59,8 @@ export class GrpcChannel implements Channel {
     const check = serverCheck(address, hasRole(roles))
     const channelCredentials =
       via.tls === undefined ? credentials.createInsecure() : tlsCredentials(via.tls, check.verify)
+    const isNodeToServer = identityIn(via.tls?.names)?.role === 'node' && !roles.includes('node')
+    const keepalive = isNodeToServer ? NODE_KEEPALIVE : KEEPALIVE
     return new Client(dialled, withAnswerLimits(channelCredentials), {
       // grpc-js sets the same option when the environment names a proxy.
       ...(via.proxy === undefined ? {} : { 'grpc.http_connect_target': `dns:${address}` }),
@@ -73,8 +69,8 @@ export class GrpcChannel implements Channel {
       ...(via.tls === undefined ? {} : check.channel),
       'grpc.max_receive_message_length': ANSWER_BYTES_MAX,
       'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
-      'grpc.keepalive_time_ms': KEEPALIVE_MS,
-      'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,
+      'grpc.keepalive_time_ms': keepalive.everyMs,
+      'grpc.keepalive_timeout_ms': keepalive.timeoutMs,
       'grpc.initial_reconnect_backoff_ms': 100,
       'grpc.max_reconnect_backoff_ms': 1000,
       // By default, a process that returns at another address is found after 30 s, which is longer than a lease.

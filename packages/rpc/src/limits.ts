@@ -6,9 +6,13 @@ export const ANSWER_BYTES_MAX = 8 * MESSAGE_BYTES_MAX
 export const CONCURRENT_CALLS_MAX = 1024
 /** HTTP/2 window, bytes. The default of 64 KiB would limit a stream to 64 KiB per round trip: 0.27 MB/s at 236 ms. */
 export const FLOW_CONTROL_WINDOW_BYTES = 8 * 1024 * 1024
-/** A connection that does not answer a ping for this long counts as lost. */
-export const KEEPALIVE_MS = 5000
-export const KEEPALIVE_TIMEOUT_MS = 2000
+/** A caller sends a ping after `everyMs`, and closes the connection if no answer comes within `timeoutMs`. */
+export const KEEPALIVE = { everyMs: 5000, timeoutMs: 2000 } as const
+/**
+ * The same for a node's connection to a server, with TLS. If a server stands still for 4 s, its thousands of nodes must not all
+ * need a new handshake. The sum is the same, so a lost connection is noticed within 7 s here too.
+ */
+export const NODE_KEEPALIVE = { everyMs: 2500, timeoutMs: 4500 } as const
 /** A server asks a silent caller after this time whether it is there, and waits as long for the answer. */
 export const SERVER_KEEPALIVE_MS = 30_000
 /** A caller begins periodic calls on one stream for this long, ms. That is less than a connection lasts after its farewell. */
