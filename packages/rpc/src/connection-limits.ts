@@ -5,6 +5,7 @@ import { identityIn, identityText } from '@meridian/topology'
 import { PERIODIC_SUFFIX } from './definition.ts'
 import { connectionName, limitHandshakes } from './handshake-limits.ts'
 import type { HandshakeLimits } from './handshake-limits.ts'
+import { queueHandshakes } from './handshake-queue.ts'
 
 /** What callers can hold of one process. A caller is the name in a certificate. */
 export interface ConnectionLimits extends HandshakeLimits {
@@ -47,6 +48,7 @@ interface Connection {
 
 /** Closes the connections of callers that are beyond a limit, until the server closes. */
 export function limitConnections(server: Http2SecureServer, limits: ConnectionLimits, log: Logger): void {
+  queueHandshakes(server)
   limitHandshakes(server, limits)
   const callers = new Map<string, Map<TLSSocket, Connection>>()
   const close = (caller: string, socket: TLSSocket, limit: keyof ConnectionLimits): void => {

@@ -137,6 +137,13 @@ it('strangers from many addresses make room for the next caller', async () => {
   expect(isServed).toBe(true)
 })
 
+it('callers that connect at once are all served, after their wait for a handshake', async () => {
+  const { connectThief } = await start()
+  const sessions = Array.from({ length: 100 }, connectThief)
+  await Promise.all(sessions.map(roundTrip))
+  expect(sessions.filter(({ destroyed }) => destroyed)).toEqual([])
+})
+
 it('a stranger who says nothing loses the connection', async () => {
   await closed(stranger((await start({ handshakeMs: 10 })).address))
 })
