@@ -357,6 +357,7 @@ export class Membership {
             const { leaseMs, confirmation, reconnectSpreadMs } = await client.renewNode(request, {
               timeoutMs: MEMBERSHIP_LIMITS.renewalCallMs,
               signal: unneeded,
+              isPeriodic: true,
             })
             this.#reconnectSpreadMs = reconnectSpreadMs ?? 0
             return { sentMs, leaseMs, question, confirmation, jumps, forgoesLease, isExtra }
