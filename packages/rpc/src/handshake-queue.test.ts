@@ -45,6 +45,13 @@ it('a busy server begins one handshake in 10 ms, in order, and the rest once it 
   await expect.poll(() => state.hellos.join(''), { timeout: 30_000 }).toBe('abcde')
 })
 
+it('the newest go first once the oldest will soon give up', async () => {
+  const { state, dial, begun } = await crowded()
+  for (const hello of 'abcdefghij') await dial(hello)
+  state.nowMs += 6000
+  expect((await begun()).join('')).toBe('cdefghij')
+})
+
 it('a client that says nothing, says too much or gives up takes no turn', async () => {
   const { state, dial, begun } = await crowded()
   await dial()

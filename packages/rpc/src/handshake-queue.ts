@@ -10,6 +10,11 @@ const BUSY_SHARE_MAX = 0.7
 const APART_MS_MAX = 10
 /** After a long turn of the event loop, no more than these begin together. */
 const TOGETHER_MAX = 8
+/**
+ * Once a client has waited so long, ms, the newest go first. Clients give up after 10 s, so in a long queue each handshake would
+ * begin just before its client leaves.
+ */
+const IN_ORDER_MS_MAX = 5000
 /** Far more than the first message of a TLS client. */
 const HELLO_BYTES_MAX = 32 * 1024
 
@@ -17,8 +22,8 @@ const HELLO_BYTES_MAX = 32 * 1024
 export function queueHandshakes(server: Server): void {
   const listeners = server.listeners('connection')
   const begin = (socket: Socket): void => listeners.forEach((listener) => Reflect.apply(listener, server, [socket]))
-  /** Each begins one handshake. The oldest comes first. */
-  const waiting = new Set<() => void>()
+  /** What begins each handshake, and since when it waits. The oldest comes first. */
+  const waiting = new Map<() => void, number>()
   let second = { sinceMs: -Infinity, begun: 0 }
   let last = mark()
   let timer: NodeJS.Timeout | undefined
@@ -27,7 +32,8 @@ export function queueHandshakes(server: Server): void {
     const overdue = Math.min(TOGETHER_MAX, Math.floor((performance.now() - last.atMs) / APART_MS_MAX))
     const count = Math.max(overdue, Number(performance.eventLoopUtilization(last.use).utilization < BUSY_SHARE_MAX))
     if (count > 0) last = mark()
-    for (const start of waiting.values().take(count)) start()
+    const isLong = count > 0 && performance.now() - (waiting.values().next().value ?? Infinity) > IN_ORDER_MS_MAX
+    for (const start of isLong ? [...waiting.keys()].slice(-count) : waiting.keys().take(count)) start()
     timer = waiting.size === 0 ? undefined : setTimeout(admit, 1).unref()
   }
 
@@ -44,7 +50,7 @@ export function queueHandshakes(server: Server): void {
     const keep = (chunk: Buffer): void => {
       if (socket.bytesRead > HELLO_BYTES_MAX) return close()
       hello.push(chunk)
-      waiting.add(start)
+      if (!waiting.has(start)) waiting.set(start, performance.now())
       timer ??= setTimeout(admit, 1).unref()
     }
     socket.on('data', keep).on('end', close).on('error', close)
