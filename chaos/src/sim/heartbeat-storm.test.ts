@@ -1,5 +1,6 @@
 import { eventsOf } from '@meridian/history'
 import { NS_PER_MS } from '@meridian/history/checkers'
+import type { ConfirmRangesRequest } from '@meridian/protocol'
 import { expect, it } from 'vitest'
 import { PROFILES } from './cluster/plan.ts'
 import type { Profile } from './cluster/plan.ts'
@@ -44,9 +45,21 @@ it.each([
     ]
     /** The last time at which a node that was cut off still had a lease. */
     let leasedMs = 0
+    /** The nodes that have asked a server whether it is there, as they do after their random pause. */
+    const probing = new Set<string>()
     const run = await runSeed(seed, STORM, {
       faults,
       trace: (sim, processes) => {
+        const { tap } = sim.network
+        sim.network.tap = tap && {
+          ...tap,
+          arrived: (life, method, request) => {
+            const asked = method === 'NodeService/ConfirmRanges' ? (request as ConfirmRangesRequest) : undefined
+            if (asked?.ranges.length === 0 && processes.node(asked.nodeId)?.status().nodeLeaseMs === 0)
+              probing.add(asked.nodeId)
+            return tap.arrived(life, method, request)
+          },
+        }
         const look = (): void => {
           const [server, node] = [sim.processes.get('us-east-s1'), sim.processes.get(CUT[0] ?? '')]
           const isCut = server !== undefined && node !== undefined && !sim.links.connected(server, node)
@@ -66,7 +79,8 @@ it.each([
     const acks = eventsOf(run.history, 'nl.ack').filter((ack) => afterHealMs(ack) > 0)
     const returnsMs = CUT.map((name) => afterHealMs(acks.find(({ node }) => node === name)))
     const lastMs = Math.max(...returnsMs)
-    expect(lastMs - Math.min(...returnsMs)).toBeGreaterThan(SPREAD_MS / 2)
+    expect([...probing]).toEqual(expect.arrayContaining(CUT))
+    expect(lastMs - Math.min(...returnsMs)).toBeGreaterThan(1000)
     expect(lastMs).toBeLessThan(SPREAD_MS + SLACK_MS)
 
     const verdicts = eventsOf(run.history, 'take.commit')
