@@ -110,7 +110,14 @@ export async function openRolloutWorld(names: readonly RegionId[]) {
       isLost: (of) => lost.has(of),
     })
     const jobs = new Jobs({ store, view, ownership, kinds: [rollouts.kind], hlc, wallMs })
-    const parts = { ...shared, jobs, rollouts, nodesOf, controller: { controllerAddress: undefined } }
+    const parts = {
+      ...shared,
+      jobs,
+      rollouts,
+      nodesOf,
+      controller: { controllerAddress: undefined },
+      isLarge: () => false,
+    }
     played.services = rolloutServices(() => parts)
     const driver = new JobDriver({ ...means, store, view, ownership, jobs })
     running.push(

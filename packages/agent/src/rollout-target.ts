@@ -79,7 +79,8 @@ export class RolloutTarget {
           if (application !== '' && isRefusal) throw error
           const { controller: named, spreadMs } = isMeridianError(error, 'NOT_CONTROLLER') ? error.details : {}
           log[failures === 2 * servers.length + 2 ? 'warn' : 'debug']({ err: error }, 'no orders of rollouts')
-          this.#server = named ?? servers[failures % servers.length] ?? ''
+          // Until the node has registered, every server says the same, and each would cost a handshake.
+          if (!isMeridianError(error, 'NODE_UNKNOWN')) this.#server = named ?? servers[failures % servers.length] ?? ''
           // The handshakes of thousands of nodes would keep a new controller from their renewals.
           if (application === '' && Number(spreadMs) > 0)
             await clock.sleep(Number(spreadMs) * random(), signal).catch(() => {})

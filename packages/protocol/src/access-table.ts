@@ -413,6 +413,15 @@ export const ACCESS: AccessTable = {
   RelayService: {
     relay: { processes: { server: 'region' } },
   },
+  OrderRelayService: {
+    watchRelayedOrders: { processes: { server: 'region' } },
+    openOrders: { processes: { server: 'region' } },
+    closeOrders: { processes: { server: 'region' } },
+    relayReports: { processes: { server: 'region' } },
+  },
+  NodeQuestionService: {
+    askNode: { processes: { server: 'region' } },
+  },
   DataService: {
     write: inOwnRegion('data:write'),
     read: inOwnRegion('data:read'),

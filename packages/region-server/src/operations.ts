@@ -25,7 +25,7 @@ import { noStorage } from './jobs/backup-storage.ts'
 import type { RunBackupTask } from './jobs/backup-storage.ts'
 import { leaseObjection } from './lease-objection.ts'
 import type { Feed } from './map/feed.ts'
-import { askLogPositions, pollLogPositions } from './nodes/node-positions.ts'
+import { pollLogPositions } from './nodes/node-positions.ts'
 import { placesIn, RangeLoads } from './nodes/range-loads.ts'
 import { schemaGate } from './nodes/schema-gate.ts'
 import { regionProbes, silenceQuestions } from './region-probes.ts'
@@ -44,6 +44,7 @@ export interface OperationSources
   readonly address: string
   readonly ownership: OwnershipService
   readonly pool: ChannelPool
+  readonly questions: ServerParts['questions']
   readonly hlc: HybridClock
   /** The promises of this region not to take over ranges. Default: none. */
   readonly gate?: TakeGate & Pick<PromiseKeeper, 'promised'>
@@ -110,7 +111,7 @@ export function composeOperations(sources: OperationSources): Operations {
     ranges: () => view.ranges.list(),
     lateRegions: () => authority.regions().flatMap((each) => (each.verdict === 'renewing' ? [] : each.region)),
     places: placesIn(regionSights(sources)),
-    ask: (place, shards, signal) => askLogPositions(pool, place, shards, signal),
+    ask: (place, shards, signal) => sources.questions.positions(place, shards, signal),
     poll: (place, shards, signal) => pollLogPositions(pool, place, shards, signal),
     clock,
     wallMs,

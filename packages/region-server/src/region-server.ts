@@ -31,6 +31,7 @@ import { openFeed } from './map/feed.ts'
 import { whileMember } from './start/membership.ts'
 import { openMoratorium } from './moratorium.ts'
 import { nodeParts } from './nodes/node-parts.ts'
+import { NodeQuestions } from './nodes/node-questions.ts'
 import { askCopyProgress, leaderServes, nodePositions } from './nodes/node-positions.ts'
 import { heirObjection } from './nodes/schema-gate.ts'
 import { composeOperations } from './operations.ts'
@@ -198,6 +199,7 @@ async function open(
   const { router, others } = feed
 
   const isLarge = (): boolean => isLargeRegion(regionView.nodes.size, options.limits)
+  const questions = new NodeQuestions({ address, servers: serversOfRegion(config), view: regionView, pool, isLarge })
   const nodesOf: ServerParts['nodesOf'] = (of) => {
     if (of === region) return regionView.nodeRecords()
     return router.knownMap(of)?.nodes.values()
@@ -254,7 +256,7 @@ async function open(
     onHandOver: (tookMs) => meter.regional(HAND_OVER, tookMs),
     random,
     positions,
-    load: loadPorts(pool, () => parts),
+    load: loadPorts(questions, () => parts),
     sideDuties,
     wallMs,
   })
@@ -281,6 +283,7 @@ async function open(
     ownership,
     pool,
     hlc,
+    questions,
     ...(still === undefined ? {} : { gate: still.promises }),
     replaceAfterMs,
     nodesOf,
@@ -357,6 +360,7 @@ async function open(
     registry: new NodeRegistry({ region, store: regionStore, view: regionView, writer }),
     ...nodeParts({ controller, assignments, pool, clock, scope, closing }),
     isLarge,
+    questions,
     clusterVersion: () => globalView.clusterVersion,
     copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),
     isServed: (page, shard, abort) => leaderServes(positions, regionView.nodes, page, shard, abort),

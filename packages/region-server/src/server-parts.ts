@@ -6,6 +6,7 @@ import type { BackupParts } from './backup/handlers.ts'
 import type { ClusterParts } from './cluster/cluster-parts.ts'
 import type { BackupJobParts } from './jobs/backup-handlers.ts'
 import type { LedgerParts } from './ledger/handlers.ts'
+import type { QuestionParts } from './nodes/node-questions.ts'
 import type { NodeParts } from './nodes/node-parts.ts'
 import type { MapParts } from './map/handlers.ts'
 import type { StopParts } from './planned-stop.ts'
@@ -37,6 +38,7 @@ export type ServerParts = GlobalParts &
   MapParts &
   MergeParts &
   NodeParts &
+  QuestionParts &
   ProbeParts &
   ReportParts &
   RolloutParts &

@@ -91,6 +91,8 @@ export const PROCESS_LIMITS = {
   /** Each write and each quorum read needs one. More than one core of a node can send, so it never slows them. */
   'calls for reads and writes': { burst: 100_000, perS: 10_000 },
   'calls about replicas': { burst: 20_000, perS: 2000 },
+  /** A server makes them for thousands of nodes. */
+  'calls for nodes': { burst: 20_000, perS: 2000 },
   'other calls': { burst: 2000, perS: 200 },
 } as const satisfies Record<string, Rate>
 
@@ -119,6 +121,7 @@ function processKindOf(path: string): keyof typeof PROCESS_LIMITS {
     case 'ConfirmRanges':
       return 'calls for reads and writes'
     default:
+      if (/\.(OrderRelay|NodeQuestion)Service\//.test(path)) return 'calls for nodes'
       return /\.(Replica|Shard)Service\//.test(path) ? 'calls about replicas' : 'other calls'
   }
 }

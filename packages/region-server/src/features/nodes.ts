@@ -3,6 +3,7 @@ import {
   EndlessLeaseServiceDefinition,
   LeadershipServiceDefinition,
   NodeOperationServiceDefinition,
+  NodeQuestionServiceDefinition,
   NodeServiceDefinition,
   RelayServiceDefinition,
   SynchronousServiceDefinition,
@@ -19,6 +20,9 @@ export const nodes = feature({
     implement(SynchronousServiceDefinition, global.synchronous),
     implement(EndlessLeaseServiceDefinition, global.endless),
     implement(RelayServiceDefinition, regional.relay),
+    implement(NodeQuestionServiceDefinition, {
+      askNode: (request, { signal }) => Promise.try(() => parts().questions.answer(request, signal)),
+    }),
     implement(NodeOperationServiceDefinition, {
       ...regional.nodeOperation,
       ...explainWithPause(parts, regional.nodeOperation),

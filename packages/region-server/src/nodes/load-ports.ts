@@ -1,20 +1,16 @@
 import { planTransfer, planWorldOf, splitShard } from '@meridian/global'
 import { calledBy } from '@meridian/loop'
 import type { LoadChange, LoadPorts } from '@meridian/region'
-import { shardClient } from '@meridian/rpc'
-import type { ChannelPool } from '@meridian/rpc'
 import { operationId } from '@meridian/topology'
 import type { RangeId } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
-
-/** Time limit for one answer, ms. The caller has a shorter one. */
-const ASKED_MS_MAX = 5000
+import type { NodeQuestions } from './node-questions.ts'
 
 /** Connects the controller with the nodes that measure load, and with the global tier, which decides bounds and owners. */
-export function loadPorts(pool: ChannelPool, parts: () => ServerParts): LoadPorts {
+export function loadPorts(questions: NodeQuestions, parts: () => ServerParts): LoadPorts {
   return {
-    ask: ({ address }, large, signal) =>
-      shardClient(pool.channel(address)).getLoad({ largeShardIds: [...large] }, { timeoutMs: ASKED_MS_MAX, signal }),
+    ask: (node, large, signal) => questions.load(node, large, signal),
+    askerOf: (node) => questions.askerOf(node),
     demand: () => {
       const server = parts()
       const { globalView, rtts, wallMs } = server

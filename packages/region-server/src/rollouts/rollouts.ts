@@ -13,6 +13,8 @@ import type { RegionId, SubjectRecord } from '@meridian/topology'
 import { anyServer } from '../any-server.ts'
 import { rolloutKind } from './rollout-job.ts'
 import type { AskRegion, RolloutJobSources } from './rollout-job.ts'
+import { OrderRelay } from './order-relay.ts'
+import { RelayedOrders } from './relayed-orders.ts'
 import { surveyOf } from './survey.ts'
 import { TargetBoard } from './target-board.ts'
 import { TextStore } from './text-store.ts'
@@ -38,6 +40,8 @@ const newestOf = ({ subjects }: Pick<GlobalView, 'subjects'>): string[] =>
 export class Rollouts {
   readonly texts: TextStore
   readonly kind: JobKind
+  readonly relay: OrderRelay
+  readonly relayed: RelayedOrders
   readonly #sources: RolloutSources
   /** Versions whose texts are all stored here. */
   readonly #held = new Set<string>()
@@ -46,6 +50,8 @@ export class Rollouts {
   constructor(sources: RolloutSources) {
     const { region: own, globalView: view, regionStore: store, ownership, wallMs } = sources
     this.#sources = sources
+    this.relay = new OrderRelay(sources)
+    this.relayed = new RelayedOrders(sources.clock)
     this.texts = new TextStore({
       store,
       wallMs,

@@ -1,10 +1,11 @@
 import {
+  OrderRelayServiceDefinition,
   RolloutServiceDefinition,
   SurveyServiceDefinition,
   TargetServiceDefinition,
   TextServiceDefinition,
 } from '@meridian/protocol'
-import type { TargetReport } from '@meridian/protocol'
+import type { TargetReport, WatchOrdersResponse } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Call, Service } from '@meridian/rpc'
 import {
@@ -55,28 +56,82 @@ export function rolloutServices(parts: () => RolloutParts): Service[] {
         if (subjects.length > SUBJECTS_MAX || (request.nodeId === '') === (subjects.length === 0))
           throw badField('subjects', `an application names 1 to ${SUBJECTS_MAX}, and a node none`)
         for (const each of subjects) subjectParts(each)
-        const board = boardOf(server)
-        if (request.nodeId !== '' && !server.regionView.nodes.has(nodeId(request.nodeId)))
-          throw new MeridianError('NODE_UNKNOWN', `node ${request.nodeId} has not registered yet`)
-        try {
-          yield* board.watch({ ...sender, kinds, subjects }, call.signal)
-        } catch (error) {
-          // All streams end with the term, so their nodes must not look for the next controller at once.
-          throw isMeridianError(error, 'NOT_CONTROLLER') ? notController(server, undefined) : error
-        }
+        const watch = isRelayed(server, request) ? relayedOrders : ownOrders
+        yield* watch(server, { ...sender, kinds, subjects }, call.signal)
       },
-      sendReports: (request, call) =>
+      sendReports: async (request, call) => {
+        const [server, sender, reports] = [parts(), senderOf(request, call), request.reports.map(bounded)]
+        const relayed = { caller: sender.caller, nodeId: sender.id, session: request.session, reports }
+        if (!isRelayed(server, request) || !(await server.rollouts.relay.report(relayed, call.signal)))
+          boardOf(server).report(sender, request.session, reports, request.leaving)
+        return {}
+      },
+    }),
+    implement(OrderRelayServiceDefinition, {
+      watchRelayedOrders: (_, { signal }) => parts().rollouts.relayed.watch(signal),
+      openOrders: ({ link, ticket, caller, nodeId: id, kinds }) =>
         Promise.try(() => {
-          boardOf(parts()).report(
-            senderOf(request, call),
-            request.session,
-            request.reports.map(bounded),
-            request.leaving,
-          )
+          const watcher = { id: nodeId(id), caller, client: '', kinds, subjects: [] }
+          parts().rollouts.relayed.open(link, ticket, (signal) => ownOrders(parts(), watcher, signal))
+          return {}
+        }),
+      closeOrders: ({ link, ticket }) =>
+        Promise.try(() => {
+          parts().rollouts.relayed.close(link, ticket)
+          return {}
+        }),
+      relayReports: ({ caller, nodeId: id, session, reports }) =>
+        Promise.try(() => {
+          boardOf(parts()).report({ id: nodeId(id), caller }, session, reports.map(bounded), false)
           return {}
         }),
     }),
   ]
+}
+
+/** Applications and the nodes of a small region connect to the controller. */
+const isRelayed = (server: RolloutParts, request: { readonly nodeId: string }): boolean =>
+  request.nodeId !== '' && server.rollouts.board === undefined && server.isLarge()
+
+async function* ownOrders(
+  server: RolloutParts,
+  watcher: Watcher,
+  signal: AbortSignal,
+): AsyncGenerator<WatchOrdersResponse> {
+  const board = boardOf(server)
+  if (!watcher.id.startsWith(APPLICATION) && !server.regionView.nodes.has(nodeId(watcher.id)))
+    throw new MeridianError('NODE_UNKNOWN', `node ${watcher.id} has not registered yet`)
+  try {
+    yield* board.watch(watcher, signal)
+  } catch (error) {
+    // All streams end with the term, so their nodes must not look for the next controller at once.
+    throw isMeridianError(error, 'NOT_CONTROLLER') ? notController(server, undefined) : error
+  }
+}
+
+async function* relayedOrders(
+  server: RolloutParts,
+  { id, caller, kinds }: Watcher,
+  signal: AbortSignal,
+): AsyncGenerator<WatchOrdersResponse> {
+  const controller = server.controller.controllerAddress
+  if (controller === undefined) throw notController(server, undefined)
+  let isHeard = false
+  try {
+    for await (const orders of server.rollouts.relay.watch(
+      controller,
+      { nodeId: id, caller, kinds: [...kinds] },
+      signal,
+    )) {
+      isHeard = true
+      yield orders
+    }
+  } catch (error) {
+    if (isMeridianError(error, 'NODE_UNKNOWN') || isMeridianError(error, 'FORBIDDEN')) throw error
+    // If the controller is of 0.7.0, or this server cannot reach it, the node goes there itself. Otherwise it comes back here.
+    const isUnreached = !isHeard && !isMeridianError(error, 'NOT_CONTROLLER')
+    throw notController(server, isUnreached ? controller : undefined)
+  }
 }
 
 function boardOf(parts: RolloutParts): TargetBoard {

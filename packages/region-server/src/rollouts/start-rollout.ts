@@ -49,6 +49,8 @@ export interface RolloutParts {
   readonly controller: Pick<RegionController, 'controllerAddress'>
   readonly nodesOf: (region: RegionId) => Iterable<NodeRecord> | undefined
   readonly rollouts: Rollouts
+  /** See `isLargeRegion`. */
+  readonly isLarge: () => boolean
 }
 
 /** @throws MeridianError INVALID_ARGUMENT */

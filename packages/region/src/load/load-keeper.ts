@@ -21,7 +21,7 @@ import type { RegionView } from '../region-view.ts'
 import { placementAfter } from './demand-plan.ts'
 import type { DemandWorld, Placement } from './demand-plan.ts'
 import { LoadSurvey } from './load-survey.ts'
-import type { AskLoad } from './load-survey.ts'
+import type { AskLoad, LoadSurveyOptions } from './load-survey.ts'
 import { excessOf, mergeReason } from './resize-plan.ts'
 import { sum, WINDOW } from './shard-load.ts'
 import type { ShardLoad } from './shard-load.ts'
@@ -36,6 +36,7 @@ export type LoadChange = { readonly range: RangeDescriptor; readonly why: string
 /** What the controller needs from outside of its tier to act on load. */
 export interface LoadPorts {
   readonly ask: AskLoad
+  readonly askerOf?: LoadSurveyOptions['askerOf']
   readonly demand: () => DemandWorld
   /** @throws MeridianError if it is not possible now */
   readonly change: (change: LoadChange, signal: AbortSignal) => Promise<void>
@@ -94,7 +95,7 @@ export class LoadKeeper {
     this.#options = options
     const isNotable = (load: ShardLoad, { rangeId }: Page): boolean =>
       load.requestsPerS >= BUSY_PER_S || excessOf(load, options.ranges.get(rangeId) ?? {}).length > 0
-    this.survey = new LoadSurvey({ ...options, ask: options.load.ask, isNotable })
+    this.survey = new LoadSurvey({ ...options, ask: options.load.ask, askerOf: options.load.askerOf, isNotable })
   }
 
   get ranges(): ReadonlyMap<RangeId, RangeFigures> {

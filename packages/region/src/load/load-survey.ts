@@ -21,6 +21,8 @@ export type AskLoad = (node: NodeRecord, large: readonly ShardId[], signal: Abor
 export interface LoadSurveyOptions {
   readonly view: Pick<RegionView, 'nodeRecords' | 'locate'>
   readonly ask: AskLoad
+  /** The server through which a node is asked. Absent: all are asked in the same way. */
+  readonly askerOf?: ((node: NodeRecord) => string) | undefined
   /** Whether something may be done because of this load of a shard of the page. See `LoadTable.notable`. */
   readonly isNotable: (load: ShardLoad, page: Page) => boolean
   readonly clock: Clock
@@ -70,7 +72,7 @@ export class LoadSurvey {
 
   /** Asks every node that is up once. @param large by their leader, see `AskLoad` */
   async measure(large: ReadonlyMap<NodeId, readonly ShardId[]>, signal: AbortSignal): Promise<void> {
-    const { view, clock, ask, log } = this.#options
+    const { view, clock, ask, askerOf, log } = this.#options
     const beganMs = clock.nowMs()
     const up = view.nodeRecords().filter((node) => node.status === 'up' && nodeCan(node, 'load'))
     const nodes = new Map<NodeId, NodeFigures>()
@@ -101,7 +103,13 @@ export class LoadSurvey {
     this.#shards.forgetBefore(this.#beganMs)
     this.#beganMs = beganMs
     this.#nodes = nodes
-    this.#slowness = slownessAfter(this.#slowness, new Map([...nodes, ...late]))
+    // A node is compared only with those of the same server. Otherwise a busy server would make all its nodes look slow.
+    const groups = Map.groupBy(up, (node) => askerOf?.(node)).values()
+    const speedOf = ({ nodeId }: NodeRecord): [NodeId, NodeSpeed][] => {
+      const speed = late.get(nodeId) ?? nodes.get(nodeId)
+      return speed === undefined ? [] : [[nodeId, speed]]
+    }
+    this.#slowness = new Map(groups.flatMap((group) => slownessAfter(this.#slowness, new Map(group.flatMap(speedOf)))))
   }
 
   #take({ nodeId, nodeEpoch }: NodeRecord, { shards, cpuMs, syncMs }: GetLoadResponse, answerMs: number): NodeFigures {

@@ -6,6 +6,8 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { GetLoadRequest, GetLoadResponse, GetPositionsRequest, GetPositionsResponse } from "../../data/v1/data.ts";
+import { TargetReport, WatchOrdersResponse } from "./target.ts";
 
 export interface RelayRequest {
   renewals: RelayedRenewal[];
@@ -33,6 +35,69 @@ export interface RelayedAnswer {
   /** Instead of a lease: the code and the details of an error, as in the trailer `meridian-error-bin`, and its text. */
   error: Buffer;
   message: string;
+}
+
+export interface WatchRelayedOrdersRequest {
+}
+
+export interface WatchRelayedOrdersResponse {
+  /** Names this stream in other calls. The first message has nothing else. */
+  link: string;
+  /** As in `OpenOrdersRequest`. */
+  ticket: number;
+  /** Replaces earlier orders with this ticket, so those may be left out. */
+  orders:
+    | WatchOrdersResponse
+    | undefined;
+  /** Instead of orders: why the node's stream ends, as in `RelayedAnswer`. */
+  error: Buffer;
+  message: string;
+}
+
+export interface OpenOrdersRequest {
+  link: string;
+  /** The calling server numbers the streams of its nodes, from 1. */
+  ticket: number;
+  /** The identity in the node's certificate. Empty without TLS. */
+  caller: string;
+  /** As in `WatchOrdersRequest`. */
+  nodeId: string;
+  kinds: string[];
+}
+
+export interface OpenOrdersResponse {
+}
+
+export interface CloseOrdersRequest {
+  link: string;
+  ticket: number;
+}
+
+export interface CloseOrdersResponse {
+}
+
+export interface RelayReportsRequest {
+  /** As in `OpenOrdersRequest`. */
+  caller: string;
+  /** As in `SendReportsRequest`. */
+  nodeId: string;
+  session: string;
+  reports: TargetReport[];
+}
+
+export interface RelayReportsResponse {
+}
+
+export interface AskNodeRequest {
+  nodeId: string;
+  /** Each question that is present gets its answer. */
+  load: GetLoadRequest | undefined;
+  positions: GetPositionsRequest | undefined;
+}
+
+export interface AskNodeResponse {
+  load: GetLoadResponse | undefined;
+  positions: GetPositionsResponse | undefined;
 }
 
 function createBaseRelayRequest(): RelayRequest {
@@ -305,6 +370,587 @@ export const RelayedAnswer: MessageFns<RelayedAnswer> = {
   },
 };
 
+function createBaseWatchRelayedOrdersRequest(): WatchRelayedOrdersRequest {
+  return {};
+}
+
+export const WatchRelayedOrdersRequest: MessageFns<WatchRelayedOrdersRequest> = {
+  encode(_: WatchRelayedOrdersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatchRelayedOrdersRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatchRelayedOrdersRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWatchRelayedOrdersResponse(): WatchRelayedOrdersResponse {
+  return { link: "", ticket: 0, orders: undefined, error: Buffer.alloc(0), message: "" };
+}
+
+export const WatchRelayedOrdersResponse: MessageFns<WatchRelayedOrdersResponse> = {
+  encode(message: WatchRelayedOrdersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.link !== "") {
+      writer.uint32(10).string(message.link);
+    }
+    if (message.ticket !== 0) {
+      writer.uint32(16).uint32(message.ticket);
+    }
+    if (message.orders !== undefined) {
+      WatchOrdersResponse.encode(message.orders, writer.uint32(26).fork()).join();
+    }
+    if (message.error.length !== 0) {
+      writer.uint32(34).bytes(message.error);
+    }
+    if (message.message !== "") {
+      writer.uint32(42).string(message.message);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatchRelayedOrdersResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatchRelayedOrdersResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.link = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ticket = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.orders = WatchOrdersResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.error = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseOpenOrdersRequest(): OpenOrdersRequest {
+  return { link: "", ticket: 0, caller: "", nodeId: "", kinds: [] };
+}
+
+export const OpenOrdersRequest: MessageFns<OpenOrdersRequest> = {
+  encode(message: OpenOrdersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.link !== "") {
+      writer.uint32(10).string(message.link);
+    }
+    if (message.ticket !== 0) {
+      writer.uint32(16).uint32(message.ticket);
+    }
+    if (message.caller !== "") {
+      writer.uint32(26).string(message.caller);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(34).string(message.nodeId);
+    }
+    for (const v of message.kinds) {
+      writer.uint32(42).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OpenOrdersRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOpenOrdersRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.link = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ticket = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.caller = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.kinds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseOpenOrdersResponse(): OpenOrdersResponse {
+  return {};
+}
+
+export const OpenOrdersResponse: MessageFns<OpenOrdersResponse> = {
+  encode(_: OpenOrdersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OpenOrdersResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOpenOrdersResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCloseOrdersRequest(): CloseOrdersRequest {
+  return { link: "", ticket: 0 };
+}
+
+export const CloseOrdersRequest: MessageFns<CloseOrdersRequest> = {
+  encode(message: CloseOrdersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.link !== "") {
+      writer.uint32(10).string(message.link);
+    }
+    if (message.ticket !== 0) {
+      writer.uint32(16).uint32(message.ticket);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CloseOrdersRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCloseOrdersRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.link = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ticket = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCloseOrdersResponse(): CloseOrdersResponse {
+  return {};
+}
+
+export const CloseOrdersResponse: MessageFns<CloseOrdersResponse> = {
+  encode(_: CloseOrdersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CloseOrdersResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCloseOrdersResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRelayReportsRequest(): RelayReportsRequest {
+  return { caller: "", nodeId: "", session: "", reports: [] };
+}
+
+export const RelayReportsRequest: MessageFns<RelayReportsRequest> = {
+  encode(message: RelayReportsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.caller !== "") {
+      writer.uint32(10).string(message.caller);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    if (message.session !== "") {
+      writer.uint32(26).string(message.session);
+    }
+    for (const v of message.reports) {
+      TargetReport.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RelayReportsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRelayReportsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.caller = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.session = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.reports.push(TargetReport.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRelayReportsResponse(): RelayReportsResponse {
+  return {};
+}
+
+export const RelayReportsResponse: MessageFns<RelayReportsResponse> = {
+  encode(_: RelayReportsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RelayReportsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRelayReportsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAskNodeRequest(): AskNodeRequest {
+  return { nodeId: "", load: undefined, positions: undefined };
+}
+
+export const AskNodeRequest: MessageFns<AskNodeRequest> = {
+  encode(message: AskNodeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.load !== undefined) {
+      GetLoadRequest.encode(message.load, writer.uint32(18).fork()).join();
+    }
+    if (message.positions !== undefined) {
+      GetPositionsRequest.encode(message.positions, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AskNodeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAskNodeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.load = GetLoadRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.positions = GetPositionsRequest.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAskNodeResponse(): AskNodeResponse {
+  return { load: undefined, positions: undefined };
+}
+
+export const AskNodeResponse: MessageFns<AskNodeResponse> = {
+  encode(message: AskNodeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.load !== undefined) {
+      GetLoadResponse.encode(message.load, writer.uint32(10).fork()).join();
+    }
+    if (message.positions !== undefined) {
+      GetPositionsResponse.encode(message.positions, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AskNodeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAskNodeResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.load = GetLoadResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.positions = GetPositionsResponse.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /** What the controller of a region answers to the other servers of that region. They speak for the nodes that are connected to them. */
 export type RelayServiceDefinition = typeof RelayServiceDefinition;
 export const RelayServiceDefinition = {
@@ -317,6 +963,69 @@ export const RelayServiceDefinition = {
       requestType: RelayRequest as typeof RelayRequest,
       requestStream: false,
       responseType: RelayResponse as typeof RelayResponse,
+      responseStream: false,
+      options: {},
+    },
+  },
+} as const;
+
+/** The same for `TargetService`, in a large region. So its nodes need no connection to the controller. */
+export type OrderRelayServiceDefinition = typeof OrderRelayServiceDefinition;
+export const OrderRelayServiceDefinition = {
+  name: "OrderRelayService",
+  fullName: "meridian.region.v1.OrderRelayService",
+  methods: {
+    /** Carries the orders for all nodes of the calling server. Their streams end with this one. */
+    watchRelayedOrders: {
+      name: "WatchRelayedOrders",
+      requestType: WatchRelayedOrdersRequest as typeof WatchRelayedOrdersRequest,
+      requestStream: false,
+      responseType: WatchRelayedOrdersResponse as typeof WatchRelayedOrdersResponse,
+      responseStream: true,
+      options: {},
+    },
+    /** A node has called `WatchOrders`. */
+    openOrders: {
+      name: "OpenOrders",
+      requestType: OpenOrdersRequest as typeof OpenOrdersRequest,
+      requestStream: false,
+      responseType: OpenOrdersResponse as typeof OpenOrdersResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** That call has ended. */
+    closeOrders: {
+      name: "CloseOrders",
+      requestType: CloseOrdersRequest as typeof CloseOrdersRequest,
+      requestStream: false,
+      responseType: CloseOrdersResponse as typeof CloseOrdersResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** A node has called `SendReports`. */
+    relayReports: {
+      name: "RelayReports",
+      requestType: RelayReportsRequest as typeof RelayReportsRequest,
+      requestStream: false,
+      responseType: RelayReportsResponse as typeof RelayReportsResponse,
+      responseStream: false,
+      options: {},
+    },
+  },
+} as const;
+
+/** In a large region, each server asks a share of the nodes for all servers. So none needs a connection to every node. */
+export type NodeQuestionServiceDefinition = typeof NodeQuestionServiceDefinition;
+export const NodeQuestionServiceDefinition = {
+  name: "NodeQuestionService",
+  fullName: "meridian.region.v1.NodeQuestionService",
+  methods: {
+    /** Calls `ShardService` of a node of this region. Never passed on again. */
+    askNode: {
+      name: "AskNode",
+      requestType: AskNodeRequest as typeof AskNodeRequest,
+      requestStream: false,
+      responseType: AskNodeResponse as typeof AskNodeResponse,
       responseStream: false,
       options: {},
     },

@@ -1,0 +1,127 @@
+// Keeps the controller of a large region from needing a connection to every node. A node asks its own server for orders, and that
+// server gets those of all its nodes on one stream. It decides nothing, and keeps no orders: a node's stream ends with that one.
+import { InterruptibleSleep, LinkedAbort, unlessAborted } from '@meridian/loop'
+import type { Clock } from '@meridian/loop'
+import { decodeErrorDetails, OrderRelayServiceDefinition } from '@meridian/protocol'
+import type { OpenOrdersRequest, RelayReportsRequest, WatchOrdersResponse } from '@meridian/protocol'
+import { clientOf } from '@meridian/rpc'
+import type { ChannelPool, ClientOf } from '@meridian/rpc'
+import { MeridianError } from '@meridian/topology'
+
+const CALL_MS = 10_000
+const CLOSE_AGAIN_MS = 1000
+
+export interface OrderRelayOptions {
+  readonly pool: Pick<ChannelPool, 'channel'>
+  readonly clock: Clock
+}
+
+/** One stream from the controller. */
+interface Link {
+  readonly address: string
+  readonly client: ClientOf<typeof OrderRelayServiceDefinition>
+  readonly name: PromiseWithResolvers<string>
+  readonly end: AbortController
+  /** The calls of `watch` that run. */
+  users: number
+  /** By ticket. */
+  readonly nodes: Map<number, (told: WatchOrdersResponse | MeridianError) => void>
+}
+
+/** Passes the calls of `TargetService` on to the controller. Its end there is `RelayedOrders`. */
+export class OrderRelay {
+  readonly #options: OrderRelayOptions
+  #link: Link | undefined
+  #tickets = 0
+
+  constructor(options: OrderRelayOptions) {
+    this.#options = options
+  }
+
+  /** @throws MeridianError as the controller's stream does; another one if the controller is not reached, or is of 0.7.0 */
+  async *watch(
+    controller: string,
+    node: Omit<OpenOrdersRequest, 'link' | 'ticket'>,
+    signal: AbortSignal,
+  ): AsyncGenerator<WatchOrdersResponse, never> {
+    const link = this.#linkTo(controller)
+    using _ = this.#using(link)
+    using end = new LinkedAbort(signal, link.end.signal)
+    const names = { link: await unlessAborted(link.name.promise, end.signal), ticket: (this.#tickets += 1) }
+    const rest = new InterruptibleSleep(this.#options.clock)
+    const unsent: WatchOrdersResponse[] = []
+    link.nodes.set(names.ticket, (told) => {
+      if (told instanceof MeridianError) return end.abort(told)
+      unsent[0] = told
+      rest.interrupt()
+    })
+    // The node cannot cancel this call, so `closeOrders` does not overtake it.
+    const opened = link.client.openOrders({ ...names, ...node }, { timeoutMs: CALL_MS, signal: link.end.signal })
+    try {
+      await opened
+      for (;;) {
+        await rest.wait(Infinity, end.signal)
+        yield* unsent.splice(0)
+      }
+    } finally {
+      link.nodes.delete(names.ticket)
+      void this.#close(link, names)
+    }
+  }
+
+  /** @returns false if this server passes on no orders */
+  async report(request: RelayReportsRequest, signal: AbortSignal): Promise<boolean> {
+    const client = this.#link?.client
+    await client?.relayReports(request, { timeoutMs: CALL_MS, signal })
+    return client !== undefined
+  }
+
+  /** Until the controller has heard of it, it counts the node as connected. */
+  async #close({ client, end: { signal } }: Link, names: Pick<OpenOrdersRequest, 'link' | 'ticket'>): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        return void (await client.closeOrders(names, { timeoutMs: CALL_MS, signal }))
+      } catch {
+        await this.#options.clock.sleep(CLOSE_AGAIN_MS, signal).catch(() => {})
+      }
+    }
+  }
+
+  /** The link ends with its last node, so it does not outlive the server. */
+  #using(link: Link): Disposable {
+    link.users += 1
+    return {
+      [Symbol.dispose]: () => {
+        if ((link.users -= 1) === 0) this.#end(link, new MeridianError('UNAVAILABLE', 'no node follows orders here'))
+      },
+    }
+  }
+
+  #end(link: Link, why: unknown): void {
+    if (this.#link === link) this.#link = undefined
+    link.end.abort(why)
+  }
+
+  #linkTo(address: string): Link {
+    if (this.#link?.address === address) return this.#link
+    this.#link?.end.abort(new MeridianError('UNAVAILABLE', 'the region has another controller'))
+    const client = clientOf(OrderRelayServiceDefinition, this.#options.pool.channel(address))
+    const end = new AbortController()
+    this.#link = { address, client, name: Promise.withResolvers(), end, users: 0, nodes: new Map() }
+    void this.#follow(this.#link)
+    return this.#link
+  }
+
+  async #follow(link: Link): Promise<void> {
+    try {
+      for await (const told of link.client.watchRelayedOrders({}, { signal: link.end.signal })) {
+        const { ticket, orders, error, message } = told
+        link.name.resolve(told.link)
+        link.nodes.get(ticket)?.(orders ?? decodeErrorDetails(error, message) ?? new MeridianError('INTERNAL', message))
+      }
+      throw new MeridianError('UNAVAILABLE', 'the stream of orders ended')
+    } catch (error) {
+      this.#end(link, error)
+    }
+  }
+}
