@@ -1,4 +1,4 @@
-import { silentLogger } from '@meridian/loop'
+import { silentLogger, systemClock } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import type { NodeRecord } from '@meridian/topology'
 import { expect, it } from 'vitest'
@@ -8,7 +8,8 @@ it('a node is slow only beside the nodes that the same server asks', async () =>
   const ids = ['a1', 'a2', 'a3', 'a4', 'a5', 'b1', 'b2', 'b3']
   const nodes = ids.map((nodeId) => ({ nodeId, status: 'up' }) as NodeRecord)
   // Only the pauses of the survey end: its time limits never do.
-  const sleep = (ms: number): Promise<void> => (ms < 1000 ? Promise.resolve() : new Promise(() => {}))
+  const sleep = (ms: number, signal?: AbortSignal): Promise<void> =>
+    ms < 1000 ? Promise.resolve() : systemClock.sleep(600_000, signal)
   const survey = new LoadSurvey({
     view: { nodeRecords: () => nodes, locate: () => undefined },
     ask: ({ nodeId }) => Promise.resolve({ shards: [], cpuMs: 0, syncMs: /a1|b/.test(nodeId) ? 500 : 1 }),
