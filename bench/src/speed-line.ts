@@ -21,6 +21,8 @@ export interface SpeedRun {
   readonly cpu: string
   readonly shards?: number
   readonly nodes?: number
+  /** Of `nodes`, those that only speak the protocol: see `LightNode`. */
+  readonly lightNodes?: number
   /** The load average of the machine, over the last minute of the run. */
   readonly load?: number | undefined
 }

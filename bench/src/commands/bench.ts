@@ -146,12 +146,13 @@ export function addBenchCommands(program: Command): void {
     .command('scale')
     .summary('Run a region of many nodes through faults.')
     .description(
-      'Runs etcd, NATS, three region servers and a router with mTLS. The nodes have real connections, but no data. A node dies, half ' +
-        'of the nodes reconnect, NATS and the servers restart, and a zone is lost. Exit code 6 if a live node is declared dead, or the controller loses its election.',
+      'Runs etcd, NATS, three region servers and a router with mTLS. The nodes have real connections, but no data, and most are light ones. A node dies, half ' +
+        'of the nodes are cut off for 12 s, NATS and the servers restart, and a zone is lost. Exit code 6 if a live node is declared dead, or the controller loses its election.',
     )
-    .option('--shards <n>', 'number of shards', '30000')
-    .option('--nodes <n>', 'number of simulated nodes', '300')
-    .option('--calm <seconds>', 'length of each of the six pauses between faults', '90')
+    .option('--shards <n>', 'number of shards', '1000000')
+    .option('--nodes <n>', 'number of simulated nodes', '10000')
+    .option('--full-nodes <n>', 'how many of them run the code of a node', '300')
+    .option('--calm <seconds>', 'length of each of the five pauses between faults', '90')
     .option('--base-port <port>', 'first port of the region', '28000')
     .option('--out <dir>', 'folder for scale.jsonl (default: bench/results)')
     .addHelpText('after', '\nExample:\n  meridian bench scale --shards 100000 --nodes 1000 --calm 10')

@@ -12,7 +12,16 @@ export interface ScaleLine {
   readonly cores: number
   readonly loopP999Ms: number
   readonly loopMaxMs: number
-  /** The longest delay in the process of the nodes. If it comes near a lease, the machine is too small for so many. */
+  readonly connections?: number
+  /** Sums over all region servers. */
+  readonly allCores?: number
+  readonly allConnections?: number
+  readonly handshakes?: number
+  /** Of `handshakes`, those with light nodes. */
+  readonly lightHandshakes?: number
+  /** CPU of all processes of the nodes. */
+  readonly nodesCores?: number
+  /** The longest delay in a process of the nodes. If it comes near a lease, the machine is too small for so many. */
   readonly nodesLoopMaxMs?: number
   readonly memoryBytes: number
   /** Of changes in the global tier that concern no node. Undefined: there were none. */
@@ -37,7 +46,10 @@ export function scaleFigures(jsonl: string | undefined): string {
   const { run, lines } = linesOf<ScaleLine>(jsonl, 'scale')
   const most = (of: (line: ScaleLine) => number): string => whole(Math.max(...lines.map(of)))
   return [
-    runText(run),
+    runText(run) +
+      (run.lightNodes
+        ? ` Of the nodes, ${whole(run.lightNodes)} are light ones: they have real mTLS connections, but not the code of a node.`
+        : ''),
     markdownTable(
       1,
       ['step', 's', 'cores', 'loop p99.9, ms', 'commit p99, ms', 'failed changes', 'ended leases', 'resyncs'],

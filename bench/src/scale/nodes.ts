@@ -1,25 +1,14 @@
 import { LagMeter, Membership, RegionApi, RolloutTarget } from '@meridian/agent'
-import type { Assignments, NodeIdentity } from '@meridian/agent'
-import { LeaseClock, RegionLeases } from '@meridian/agent/fence'
-import type { RangeGeneration } from '@meridian/agent/fence'
+import type { NodeIdentity } from '@meridian/agent'
+import { RegionLeases } from '@meridian/agent/fence'
 import { LoopScope, silentLogger, systemClock } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
 import { GetPositionsResponse, ShardServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, GrpcChannel, implement, refusedCall, serve } from '@meridian/rpc'
 import type { Channel, RpcServer } from '@meridian/rpc'
-import { generation, MeridianError, nodeEpoch, nodeId, rangeId, RELEASE, zoneId } from '@meridian/topology'
+import { MeridianError, nodeEpoch, nodeId, RELEASE, zoneId } from '@meridian/topology'
 import type { NodeEpoch } from '@meridian/topology'
-import { ZONES } from './layout.ts'
-
-class CountedLease extends LeaseClock {
-  /** How often it had ended before the next renewal was answered. */
-  lapses = 0
-
-  override granted(sentMs: number, durationMs: number): void {
-    if (this.validUntil > -Infinity && !this.check(systemClock.nowMs())) this.lapses += 1
-    super.granted(sentMs, durationMs)
-  }
-}
+import { DatalessNode } from './dataless-node.ts'
 
 const noData = (): Promise<never> => Promise.reject(new MeridianError('SHARD_UNKNOWN', 'this node has no data'))
 
@@ -27,31 +16,16 @@ const noData = (): Promise<never> => Promise.reject(new MeridianError('SHARD_UNK
  * A data node without data and replicas. All that concerns its region is real: its `Membership`, its orders of rollouts, its
  * listener, its certificate and its connections.
  */
-export class SimulatedNode {
-  readonly id: string
-  readonly zone: string
-  /** The shards that it leads, with the range of each. */
-  readonly led = new Map<string, number>()
-  isAlive = true
-  /** Whether its present stream has told it its shards. */
-  isAssigned = false
-  /** Whether the region has declared it dead while it was alive. */
-  isExpired = false
-  /** Where it sent its last renewal. */
-  server = ''
+export class SimulatedNode extends DatalessNode {
   readonly #servers: readonly string[]
   readonly #tls: TlsIdentity | undefined
-  readonly #lease = new CountedLease()
   readonly #loops = new LoopScope(silentLogger)
   readonly #pool = new ChannelPool({ transport: { connect: (address) => this.#connect(address) } })
   #identity: NodeIdentity = { nodeEpoch: nodeEpoch(0), attempt: '' }
   #listener: RpcServer | undefined
-  #stream = new AbortController()
-  #pairs: RangeGeneration[] = []
 
   constructor(id: string, place: number, servers: readonly string[], tls: TlsIdentity | undefined) {
-    this.id = id
-    this.zone = ZONES[place % ZONES.length] ?? ''
+    super(id, place)
     this.#servers = servers
     this.#tls = tls
   }
@@ -60,19 +34,10 @@ export class SimulatedNode {
     return this.#identity.nodeEpoch
   }
 
-  get hasLease(): boolean {
-    return this.#lease.check(systemClock.nowMs())
-  }
-
-  get lapses(): number {
-    return this.#lease.lapses
-  }
-
-  /** Resolves once it listens. It goes on until `die`. */
   async start(): Promise<void> {
     const service = implement(ShardServiceDefinition, {
       getPositions: () => Promise.resolve(GetPositionsResponse.decode(new Uint8Array())),
-      getLoad: () => Promise.resolve(this.#load()),
+      getLoad: () => Promise.resolve(this.load()),
       getBarriers: noData,
       listQuarantine: noData,
       dropQuarantine: noData,
@@ -95,14 +60,14 @@ export class SimulatedNode {
       identity: () => this.#identity,
       storeIdentity: (identity) => Promise.resolve(void (this.#identity = identity)),
       probe: () => Promise.resolve(),
-      nodeLease: this.#lease,
+      nodeLease: this.lease,
       leasesOnDemand: true,
       regionLeases: new RegionLeases(),
       guard: { jumps: 0, cleared: () => true },
-      ledPairs: () => this.#pairs,
+      ledPairs: () => this.pairs,
       onLife: () => {},
       onLifeLost: () => void (this.isExpired ||= this.isAlive),
-      onAssignments: (message) => this.#apply(message),
+      onAssignments: (message) => this.apply(message),
     })
     const as = { nodeId: nodeId(this.id) }
     const target = new RolloutTarget({ ...common, as, kinds: {}, pool: this.#pool, servers: this.#servers })
@@ -110,13 +75,6 @@ export class SimulatedNode {
     this.#loops.start('rollouts', (signal) => target.run(signal))
   }
 
-  /** Breaks its stream of assignments. */
-  reconnect(): void {
-    this.isAssigned = false
-    this.#stream.abort()
-  }
-
-  /** As a process that is killed: it tells nobody. */
   async die(): Promise<void> {
     this.isAlive = false
     await this.#listener?.[Symbol.asyncDispose]()
@@ -129,41 +87,17 @@ export class SimulatedNode {
     return {
       address,
       stopRedialling: () => channel.stopRedialling(),
+      isConnected: () => channel.isConnected(),
+      holdOff: (ms) => channel.holdOff(ms),
       unary: (service, method, request, options) => {
         if (method.name === 'RenewNode') this.server = address
         return this.isAlive ? channel.unary(service, method, request, options) : refusedCall(systemClock)
       },
       stream: (service, method, request, { signal }) => {
-        if (method.name !== 'WatchAssignments') return channel.stream(service, method, request, { signal })
-        this.isAssigned = false
-        this.#stream = new AbortController()
-        return channel.stream(service, method, request, { signal: AbortSignal.any([signal, this.#stream.signal]) })
+        if (method.name === 'WatchAssignments') this.isAssigned = false
+        return channel.stream(service, method, request, { signal })
       },
       [Symbol.asyncDispose]: () => channel[Symbol.asyncDispose](),
     }
-  }
-
-  /** Each shard has one read and one write a second. */
-  #load() {
-    const count = Math.round(performance.now() / 1000)
-    const load = { reads: count, writes: { here: count }, bytes: 100 * count }
-    return { shards: Array.from(this.led.keys(), (shardId) => ({ shardId, ...load })), cpuMs: 0, syncMs: 1 }
-  }
-
-  #apply({ complete, shards, removed }: Assignments): boolean {
-    if (complete) this.led.clear()
-    let gaveUp = false
-    for (const id of removed) gaveUp = this.led.delete(id) || gaveUp
-    for (const { shardId, rangeId: range, leader } of shards) {
-      if (leader === this.id) this.led.set(shardId, range)
-      else gaveUp = this.led.delete(shardId) || gaveUp
-    }
-    if (shards.length > 0)
-      this.#pairs = Array.from(new Set(this.led.values()), (id) => ({
-        rangeId: rangeId(id),
-        generation: generation(1),
-      }))
-    this.isAssigned = true
-    return gaveUp
   }
 }

@@ -60,7 +60,10 @@ const NEVER_MS = 2 ** 30
 export type LargeRegion = Awaited<ReturnType<typeof startLargeRegion>>
 
 export interface LargeRegionShape {
+  /** In this process. */
   readonly nodes: number
+  /** So many nodes get a certificate. Default: `nodes`. */
+  readonly certifiedNodes?: number
   readonly basePort: number
   /** Default: 1. */
   readonly servers?: number
@@ -120,6 +123,9 @@ export async function startLargeRegion(shape: LargeRegionShape, open: AsyncDispo
     address: place.advertise,
     metrics: place.metrics,
     servers: ids,
+    addresses,
+    /** The folder of the certificate of a server or a node. Empty without TLS. */
+    certificateOf: (id: string): string => (config.tls === undefined ? '' : tlsFolder(config.tls, id)),
     tls,
     nodes,
     regional,
@@ -128,15 +134,21 @@ export async function startLargeRegion(shape: LargeRegionShape, open: AsyncDispo
     openBus,
     client: (options: Partial<ClientOptions> = {}) =>
       new MeridianClient({ servers: addresses, bus, dialling: { tls }, ...options }),
-    /** Each figure is the highest of all servers that run. */
-    figures: async (): Promise<ServerFigures> => {
+    /** Of all servers that run: the highest of each figure, and some sums. */
+    figures: async () => {
       const all = await Promise.all(ids.map(figuresOf))
       const most = (name: keyof ServerFigures): number => Math.max(...all.map((each) => each?.[name] ?? 0))
+      const sum = (name: keyof ServerFigures): number => all.reduce((total, each) => total + (each?.[name] ?? 0), 0)
       return {
         cpuMs: most('cpuMs'),
         loopP999Ms: most('loopP999Ms'),
         loopMaxMs: most('loopMaxMs'),
         memoryBytes: most('memoryBytes'),
+        connections: most('connections'),
+        allCpuMs: sum('cpuMs'),
+        allConnections: sum('connections'),
+        handshakes: sum('handshakes'),
+        lightHandshakes: sum('lightHandshakes'),
       }
     },
     /** These take the ids of servers. Default: all. */
@@ -190,7 +202,8 @@ export async function startLargeRegion(shape: LargeRegionShape, open: AsyncDispo
   }
 }
 
-async function renderRegion(dataDir: string, { nodes, basePort, servers = 1, hasTls = false }: LargeRegionShape) {
+async function renderRegion(dataDir: string, shape: LargeRegionShape) {
+  const { certifiedNodes: nodes = shape.nodes, basePort, servers = 1, hasTls = false } = shape
   const source = await loadTopology(join(REGIONS, 'topology.yaml'))
   const certs = join(dataDir, 'certs')
   const topology = {

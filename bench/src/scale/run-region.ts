@@ -10,7 +10,7 @@ import { startLargeRegion } from './region.ts'
 import type { LargeRegion } from './region.ts'
 import type { ScaleOptions } from './run.ts'
 
-export type RegionBenchOptions = Omit<ScaleOptions, 'calm'> & { readonly ranges: string }
+export type RegionBenchOptions = Omit<ScaleOptions, 'calm' | 'fullNodes'> & { readonly ranges: string }
 
 /** `meridian bench region`. @returns the exit code */
 export async function benchRegion(

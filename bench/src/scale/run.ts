@@ -1,33 +1,38 @@
-import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { wholeNumber } from '@meridian/cli'
-import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder } from '@meridian/deploy'
-import { systemClock } from '@meridian/loop'
+import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder, nodeName } from '@meridian/deploy'
+import { systemClock, unlessAborted } from '@meridian/loop'
 import { EXIT_CODES } from '@meridian/protocol'
 import { MeridianError, nodeEpoch, nodeId, RENEWALS_KEY } from '@meridian/topology'
 import { publish, RESULTS_DIR, resultsText } from '../commands/results.ts'
 import { distributionOf } from '../distribution.ts'
 import { scaleFigures } from '../documents/scale-figures.ts'
 import type { ScaleLine } from '../documents/scale-figures.ts'
-import { speedLine } from '../speed-line.ts'
+import { figure, speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
-import { KEYSPACE, pagesOf, startOf, ZONES } from './layout.ts'
-import type { SimulatedNode } from './nodes.ts'
+import { Fleet, sharesOf } from './fleet.ts'
+import { KEYSPACE, pagesOf, startOf } from './layout.ts'
+import { callBesideStreams } from './open-streams.ts'
 import { commitP99During } from './probe.ts'
 import { startLargeRegion } from './region.ts'
 import type { LargeRegion } from './region.ts'
+import { standingIn } from './stand-in.ts'
 import { Traffic } from './traffic.ts'
 
 const SERVERS = 3
 /** The nodes count as spread if no server has a larger share. */
 const SHARE_MAX = 0.37
-const STEP_MS_MAX = 180_000
-/** About as long as a storm. */
+const STEP_MS_MAX = 600_000
+const LOOK_EVERY_MS = 250
+/** How long half of the nodes are cut off before their storm, ms: two leases. */
+const CUT_MS = 12_000
+const ROUTES_AT_ONCE = 5000
 const FLOOR_MS = 2000
 
 export interface ScaleOptions {
   readonly json?: boolean
   readonly shards: string
   readonly nodes: string
+  readonly fullNodes: string
   readonly calm: string
   readonly basePort: string
   readonly out?: string
@@ -40,58 +45,74 @@ export async function benchScale(
 ): Promise<number> {
   const nodes = wholeNumber('--nodes', given.nodes, 30, 16_000)
   const shards = wholeNumber('--shards', given.shards, nodes, 2_000_000)
+  const fullNodes = wholeNumber('--full-nodes', given.fullNodes, 0, 16_000)
   const calmMs = 1000 * wholeNumber('--calm', given.calm, 1, 3600)
   const basePort = wholeNumber('--base-port', given.basePort, BASE_PORT_MIN, BASE_PORT_MAX)
   await makeFolder(out)
   await using open = new AsyncDisposableStack()
-  const region = await startLargeRegion({ nodes, basePort, servers: SERVERS, hasTls: true }, open, signal)
+  const shape = { nodes: 0, certifiedNodes: nodes, basePort, servers: SERVERS, hasTls: true }
+  const region = await startLargeRegion(shape, open, signal)
+  const fleet = open.use(new Fleet(sharesOf(nodes, fullNodes)))
+  const ids = Array.from({ length: nodes }, (_, place) => nodeName(region.id, place + 1))
+  const places = ids.map((id, place) => ({ id, place, folder: region.certificateOf(id) }))
+  await unlessAborted(fleet.prepare(places, region.addresses), signal)
   const [lines, goals]: [ScaleLine[], SpeedLine[]] = [[], []]
-  for await (const line of steps(region, shards, calmMs, signal)) {
+  for await (const line of steps(region, fleet, shards, calmMs, signal)) {
     if (line.bench === 'speed') goals.push(line)
     else {
-      const { step, tookMs, cores, lapses, nodesLoopMaxMs = 0 } = line
+      const { step, tookMs, allCores = 0, nodesCores = 0, lapses, expired, nodesLoopMaxMs = 0 } = line
       process.stderr.write(
-        `${step}: ${(tookMs / 1000).toFixed(1)} s, ${cores.toFixed(2)} cores, ${lapses} ended leases; ` +
-          `the nodes stood still for up to ${nodesLoopMaxMs.toFixed(0)} ms\n`,
+        `${step}: ${(tookMs / 1000).toFixed(1)} s, ${allCores.toFixed(2)} cores in all servers, ${lapses} ended leases, ` +
+          `${expired} live nodes declared dead so far; the nodes used ${nodesCores.toFixed(2)} cores, and stood still for up to ${nodesLoopMaxMs.toFixed(0)} ms\n`,
       )
       lines.push(line)
     }
   }
-  await publish({ json, out }, 'scale', resultsText({ shards, nodes }, [...lines, ...goals]), scaleFigures)
+  const lightNodes = fleet.count(({ isLight }) => isLight)
+  await publish({ json, out }, 'scale', resultsText({ shards, nodes, lightNodes }, [...lines, ...goals]), scaleFigures)
   return lines.every(({ expired, lostElection }) => expired === 0 && !lostElection) ? 0 : EXIT_CODES.findings
 }
 
+const sum = <T>(all: readonly T[], of: (each: T, at: number) => number): number =>
+  all.reduce((total, each, at) => total + of(each, at), 0)
+
 async function* steps(
   region: LargeRegion,
+  fleet: Fleet,
   shards: number,
   calmMs: number,
   signal: AbortSignal,
 ): AsyncGenerator<ScaleLine | SpeedLine> {
-  const { nodes, servers } = region
+  const { servers } = region
+  const nodes = fleet.count(() => true)
   await using open = new AsyncDisposableStack()
   let traffic: Traffic | undefined
   let controller: string | undefined
-  const ownDelay = monitorEventLoopDelay()
-  ownDelay.enable()
-  open.defer(() => void ownDelay.disable())
-  const until = async (what: string, condition: () => boolean): Promise<void> => {
-    for (const endMs = performance.now() + STEP_MS_MAX; !condition(); await systemClock.sleep(50, signal))
+  const until = async (what: string, condition: () => boolean | Promise<boolean>): Promise<void> => {
+    for (
+      const endMs = performance.now() + STEP_MS_MAX;
+      !(await condition());
+      await systemClock.sleep(LOOK_EVERY_MS, signal)
+    )
       if (performance.now() > endMs)
         throw new MeridianError('UNAVAILABLE', `waited ${STEP_MS_MAX / 1000} s for ${what}`)
   }
-  const sum = (of: (node: SimulatedNode) => number): number => nodes.reduce((total, node) => total + of(node), 0)
-  const served = () =>
-    until('shards and a lease on every node', () =>
-      nodes.every((node) => !node.isAlive || node.isExpired || (node.isAssigned && node.hasLease)),
-    )
+  const within = async (what: string, work: Promise<unknown>): Promise<void> => {
+    let isDone = false
+    await Promise.all([work.finally(() => (isDone = true)), until(what, () => isDone)])
+  }
+  const counted = async (name: 'unserved' | 'lapses' | 'expired'): Promise<number> =>
+    sum(await fleet.ask('counts'), (each) => each[name])
+  const served = () => until('shards and a lease on every node', async () => (await counted('unserved')) === 0)
 
   async function step(name: string, work: () => Promise<unknown>): Promise<ScaleLine> {
-    const [beganMs, lapsed] = [performance.now(), sum(({ lapses }) => lapses)]
-    ownDelay.reset()
+    // What came before, such as the start of a probe, is not a part of the step.
+    const [lapsed] = await Promise.all([counted('lapses'), fleet.ask('use'), region.figures()])
+    const beganMs = performance.now()
     await work()
     const tookMs = performance.now() - beganMs
     const { commitsMs = [], failed = 0, resyncs = 0 } = traffic?.take() ?? {}
-    const { cpuMs, ...server } = await region.figures()
+    const [{ cpuMs, allCpuMs, ...server }, uses] = await Promise.all([region.figures(), fleet.ask('use')])
     const renewals = Buffer.from((await region.regional.get(RENEWALS_KEY))?.value ?? [])
     const before = controller
     controller = (JSON.parse(String(renewals)) as { elect: string }).elect
@@ -100,18 +121,20 @@ async function* steps(
       step: name,
       tookMs,
       cores: cpuMs / tookMs,
+      allCores: allCpuMs / tookMs,
       ...server,
-      nodesLoopMaxMs: ownDelay.max / 1e6,
+      nodesCores: sum(uses, (use) => use.cpuMs) / tookMs,
+      nodesLoopMaxMs: Math.max(...uses.map(({ loopMaxMs }) => loopMaxMs)),
       commitP99Ms: commitsMs.length === 0 ? undefined : distributionOf(commitsMs).p99,
       failed,
       resyncs,
       renewalsBytes: renewals.length,
-      lapses: sum(({ lapses }) => lapses) - lapsed,
-      expired: sum(({ isExpired }) => Number(isExpired)),
+      lapses: (await counted('lapses')) - lapsed,
+      expired: await counted('expired'),
       lostElection: before !== undefined && before !== controller,
     }
   }
-  const calm = (name = 'calm') => step(name, () => systemClock.sleep(calmMs, signal))
+  const calm = () => step('calm', () => systemClock.sleep(calmMs, signal))
   const stop = async (ids: string[]): Promise<void> => {
     await region.stopServer(ids)
     controller = undefined
@@ -122,56 +145,70 @@ async function* steps(
     await served()
   }
   const spread = () =>
-    until('the nodes to be spread', () => {
-      const counts = Array.from(Map.groupBy(nodes, ({ server }) => server).values(), ({ length }) => length)
+    until('the nodes to be spread', async () => {
+      const counts = await fleet.ask('counts')
+      const most = Math.max(
+        ...region.addresses.map((address) => sum(counts, ({ byServer }) => byServer.get(address) ?? 0)),
+      )
       // Few nodes are spread less evenly.
-      return Math.max(...counts) <= SHARE_MAX * nodes.length + Math.sqrt(nodes.length)
+      return most <= SHARE_MAX * nodes + Math.sqrt(nodes)
     })
-  /** Resolves once other nodes lead all that these have led. */
-  const kill = async (dead: readonly SimulatedNode[]): Promise<void> => {
-    await Promise.all(dead.map((node) => node.die()))
-    for (const node of dead) {
-      const first = nodes.indexOf(node) - ZONES.indexOf(node.zone)
-      const others = nodes.slice(first, first + ZONES.length).filter(({ isAlive }) => isAlive)
-      await until('new leaders', () => node.led.keys().every((shard) => others.some(({ led }) => led.has(shard))))
-    }
+
+  /** @returns the p99 of other commits meanwhile, ms */
+  async function* storm(): AsyncGenerator<ScaleLine | SpeedLine, number> {
+    const cut = (isOn: boolean) => Promise.all(fleet.processes.map((each) => each.ask('cut', isOn && each.share.isCut)))
+    const lapsesOfOthers = async (): Promise<number> =>
+      sum(await fleet.ask('counts'), ({ lapses }, at) => (fleet.processes[at]?.share.isCut === true ? 0 : lapses))
+    const [expired, lapsed] = [await counted('expired'), await lapsesOfOthers()]
+    // The probe starts first, because its start would lengthen the cut.
+    const [[away, back], p99Ms] = await commitP99During(region, async () => {
+      const first = await step('half of the nodes are cut off', () =>
+        cut(true).then(() => systemClock.sleep(CUT_MS, signal)),
+      )
+      return [first, await step('half of the nodes reconnect', () => cut(false).then(served))] as const
+    })
+    yield* [away, back]
+    const returning = fleet.count(({ isCut }) => isCut)
+    const full = fleet.count(({ isCut, isLight }) => isCut && !isLight)
+    const { handshakes = 0, lightHandshakes = 0 } = back
+    const name = `a storm of ${figure(returning)}`
+    yield speedLine(`live nodes declared dead in ${name}`, 'nodes', back.expired - expired, { most: 0 })
+    yield speedLine(`leases of other nodes that ended in ${name}`, 'leases', (await lapsesOfOthers()) - lapsed, {
+      most: 0,
+    })
+    yield speedLine('handshakes for each returning node', 'handshakes', handshakes / returning, { most: 1.1 })
+    if (full > 0)
+      yield speedLine('handshakes for each returning full node', 'handshakes', (handshakes - lightHandshakes) / full)
+    return p99Ms
   }
 
   for (const id of servers) await region.ready(id)
-  yield await step('all nodes register at once', async () => {
-    for (const node of nodes) await node.start()
-    await served()
-  })
+  yield await step('all nodes register', () => within('a lease on every node', fleet.ask('start')))
   await stop(servers)
+  const lives = (await fleet.ask('lives', false)).flat()
   await region.fill(
     pagesOf(
       shards,
-      nodes.map(({ id, epoch }) => ({ nodeId: nodeId(id), nodeEpoch: nodeEpoch(epoch) })),
+      lives.map((life) => ({ nodeId: nodeId(life.nodeId), nodeEpoch: nodeEpoch(life.nodeEpoch) })),
     ),
   )
-  yield await step('all nodes fetch all their shards from one server', () => start(servers.slice(0, 1)))
-  const alone = await calm('one server, calm')
-  yield alone
-  yield await step('two servers start, and the nodes spread', () => start(servers.slice(1)).then(spread))
+  yield await step('the servers start, and all nodes fetch their shards', () =>
+    standingIn(region, fleet, () => start(servers).then(spread).then(served)),
+  )
   const together = await calm()
   yield together
-  const busiest = `CPU of the busiest of ${SERVERS} servers, calm`
-  yield speedLine(busiest, 'cores', together.cores, { within: 0.5 }, ['one server alone', alone.cores])
+  const { allCores = 0, connections = 0, allConnections = 0 } = together
+  yield speedLine('nodes with their shards and a lease, calm', 'nodes', nodes - (await counted('unserved')))
+  yield speedLine(`CPU of ${SERVERS} calm servers`, 'cores', allCores, { most: 1 })
+  yield speedLine(`CPU of the busiest of ${SERVERS} servers, calm`, 'cores', together.cores)
+  yield speedLine('largest share of one server in all connections', '%', (100 * connections) / allConnections, {
+    most: 40,
+  })
   yield await step('a router starts', () => (traffic = open.use(new Traffic(region))).start(shards, signal))
   yield await calm()
-  const zone = nodes.filter((node) => node.zone === ZONES[0])
-  yield await step('a node dies', () => kill(zone.slice(0, 1)))
-  const half = nodes.slice(nodes.length / 2)
+  yield await step('a node dies', () => within('new leaders', Promise.resolve(fleet.processes[0]?.ask('kill', 1))))
   const [, floorMs] = await commitP99During(region, () => systemClock.sleep(FLOOR_MS, signal))
-  const [storm, stormMs] = await commitP99During(region, async () => {
-    // The start of the probe is not a part of the step.
-    await region.figures()
-    return step('half of the nodes reconnect', () => {
-      for (const node of half) node.reconnect()
-      return served()
-    })
-  })
-  yield storm
+  const stormMs = yield* storm()
   yield await step('NATS restarts, then calm', () => region.restartNats().then(() => systemClock.sleep(calmMs, signal)))
   const rolling = await step('rolling restart', async () => {
     for (const id of servers) await stop([id]).then(() => start([id]))
@@ -181,7 +218,7 @@ async function* steps(
   const afterRestart = await calm()
   yield afterRestart
   yield speedLine('delay of the event loop after a restart, p99.9', 'ms', afterRestart.loopP999Ms)
-  yield await step('a zone is lost', () => kill(zone))
+  yield await step('a zone is lost', () => within('new leaders', fleet.ask('kill', Infinity)))
   yield await calm()
   yield await step('status, health and what-if', async () => {
     await using client = region.client()
@@ -191,27 +228,31 @@ async function* steps(
   })
   yield await step('router and nodes agree on all leaders', async () => {
     await traffic?.stop()
-    const alive = new Map(nodes.filter(({ isAlive }) => isAlive).map((node) => [node.id, node]))
-    const agrees = (index: number): boolean => {
+    const routeOf = (index: number): [string, string] => {
       const found = traffic?.client.router.route(KEYSPACE, startOf(index))
-      return found?.ok === true && alive.get(found.route.leader)?.led.has(found.route.shardId) === true
+      return found?.ok === true ? [found.route.leader, found.route.shardId] : ['', '']
     }
-    for (let index = 0; index < shards; index += 1) {
-      if (!agrees(index)) await until(`the leader of shard number ${index}`, () => agrees(index))
-      // The nodes share this event loop.
-      if (index % 5000 === 0) await systemClock.sleep(1, signal)
+    for (let first = 0; first < shards; first += ROUTES_AT_ONCE) {
+      let left = Array.from({ length: Math.min(ROUTES_AT_ONCE, shards - first) }, (_, at) => first + at)
+      await until(`the leaders of the shards from number ${first} on`, async () => {
+        const answers = await fleet.ask('leads', left.map(routeOf))
+        left = left.filter((_, at) => !answers.some((leads) => leads[at]))
+        return left.length === 0
+      })
     }
   })
 
-  const expired = sum(({ isExpired }) => Number(isExpired))
-  await Promise.all(nodes.map((node) => node.die()))
+  const expired = await counted('expired')
+  await fleet[Symbol.asyncDispose]()
   await region.stopServer()
   // The plain design: each node has a key, and its heartbeat is a put.
-  const heartbeat = ({ id }: SimulatedNode) =>
+  const half = lives.slice(nodes - fleet.count(({ isCut }) => isCut))
+  const heartbeat = ({ nodeId: id }: (typeof half)[number]) =>
     region.regional.txn({ guards: [], operations: [{ kind: 'put', key: `/bench/nodes/${id}`, value: Buffer.of(1) }] })
   const [, putsMs] = await commitP99During(region, () => Promise.allSettled(half.map(heartbeat)))
-  const what = `other commits while ${half.length.toLocaleString('en')} nodes reconnect, p99`
+  const what = `other commits while ${figure(half.length)} nodes reconnect, p99`
   yield speedLine(what, 'ms', stormMs, undefined, ['heartbeat as a put', putsMs])
   yield speedLine(what, 'ms', stormMs, undefined, ['floor, without the storm', floorMs])
   yield speedLine('live nodes that were declared dead', 'nodes', expired, { most: 0 })
+  yield await callBesideStreams(2 * nodes)
 }

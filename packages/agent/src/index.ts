@@ -1,5 +1,7 @@
 export { LagMeter } from './lag-meter.ts'
 export { MEMBERSHIP_LIMITS } from './membership-limits.ts'
+/** @internal */
+export { serversFor } from './region-api.ts'
 export { Membership } from './membership.ts'
 export type { Assignments } from './membership.ts'
 export type { NodeIdentity } from './node-identity.ts'
