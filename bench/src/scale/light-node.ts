@@ -209,7 +209,7 @@ export class LightNode extends DatalessNode {
   }
 
   #openRenewals(connection: LightConnection): RenewalStream {
-    const next = (sentMs: number): void => {
+    const planNext = (sentMs: number): void => {
       const pauseMs = renewEveryMs * (0.8 + 0.4 * Math.random()) - (systemClock.nowMs() - sentMs)
       clearTimeout(this.#renewalTimer)
       this.#renewalTimer = setTimeout(() => this.#renew(), this.#isRenewalDue ? 0 : Math.max(0, Math.round(pauseMs)))
@@ -219,7 +219,7 @@ export class LightNode extends DatalessNode {
       renewals.sentMs = undefined
       this.lease.granted(sentMs, leaseMs)
       this.#spreadMs = reconnectSpreadMs
-      next(sentMs)
+      planNext(sentMs)
     }
     const call = connection.call(NodeServiceDefinition, renewNode, granted, '-periodic')
     const renewals: RenewalStream = { ...call, untilMs: systemClock.nowMs() + RENEWAL_STREAM_MS }
@@ -234,7 +234,7 @@ export class LightNode extends DatalessNode {
       this.#isBehind = details['behind'] !== undefined
       this.#isRenewalDue ||= this.#isBehind && BigInt(details['behind'] ?? 0) <= this.#applied.revision
       // Like a full node, it tries again soon after any other failure.
-      if (renewals.sentMs !== undefined) next(renewals.sentMs - (this.#isBehind ? 0 : renewEveryMs / 2))
+      if (renewals.sentMs !== undefined) planNext(renewals.sentMs - (this.#isBehind ? 0 : renewEveryMs / 2))
     })
     return renewals
   }

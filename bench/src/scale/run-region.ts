@@ -10,7 +10,8 @@ import { startLargeRegion } from './region.ts'
 import type { LargeRegion } from './region.ts'
 import type { ScaleOptions } from './run.ts'
 
-export type RegionBenchOptions = Omit<ScaleOptions, 'calm' | 'fullNodes'> & { readonly ranges: string }
+export type RegionBenchOptions = Omit<ScaleOptions, 'calm' | 'fullNodes'> &
+  Readonly<Record<'nodes' | 'shards' | 'ranges', string>>
 
 /** `meridian bench region`. @returns the exit code */
 export async function benchRegion(

@@ -19,6 +19,9 @@ import { standingIn } from './stand-in.ts'
 import { Traffic } from './traffic.ts'
 
 const SERVERS = 3
+const NODES = { min: 30, usual: 10_000, max: 16_000 }
+const SHARDS_PER_NODE = 100
+const SHARDS_MAX = 2_000_000
 /** The nodes count as spread if no server has a larger share. */
 const SHARE_MAX = 0.37
 const STEP_MS_MAX = 600_000
@@ -30,8 +33,8 @@ const FLOOR_MS = 2000
 
 export interface ScaleOptions {
   readonly json?: boolean
-  readonly shards: string
-  readonly nodes: string
+  readonly shards?: string
+  readonly nodes?: string
   readonly fullNodes: string
   readonly calm: string
   readonly basePort: string
@@ -43,9 +46,11 @@ export async function benchScale(
   { json, out = RESULTS_DIR, ...given }: ScaleOptions,
   signal: AbortSignal,
 ): Promise<number> {
-  const nodes = wholeNumber('--nodes', given.nodes, 30, 16_000)
-  const shards = wholeNumber('--shards', given.shards, nodes, 2_000_000)
-  const fullNodes = wholeNumber('--full-nodes', given.fullNodes, 0, 16_000)
+  const shardsMax = given.shards === undefined ? Infinity : wholeNumber('--shards', given.shards, NODES.min, SHARDS_MAX)
+  const fitting = Math.max(NODES.min, Math.min(NODES.usual, Math.floor(shardsMax / SHARDS_PER_NODE)))
+  const nodes = wholeNumber('--nodes', given.nodes ?? String(fitting), NODES.min, NODES.max)
+  const shards = wholeNumber('--shards', given.shards ?? String(SHARDS_PER_NODE * nodes), nodes, SHARDS_MAX)
+  const fullNodes = wholeNumber('--full-nodes', given.fullNodes, 0, NODES.max)
   const calmMs = 1000 * wholeNumber('--calm', given.calm, 1, 3600)
   const basePort = wholeNumber('--base-port', given.basePort, BASE_PORT_MIN, BASE_PORT_MAX)
   await makeFolder(out)

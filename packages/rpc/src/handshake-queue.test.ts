@@ -21,7 +21,10 @@ async function crowded() {
     const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
     const [accepted] = (await once(server, 'connection')) as [Socket]
     onTestFinished(() => [client, accepted].forEach((socket) => socket.destroy()))
-    if (hello !== undefined) await Promise.all([once(accepted, 'data'), client.write(hello)])
+    if (hello !== undefined) {
+      client.write(hello)
+      await once(accepted, 'data')
+    }
     return { client, accepted }
   }
   for (let count = 0; count < 32; count += 1) await dial()
