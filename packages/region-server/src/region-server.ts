@@ -4,7 +4,14 @@ import { authorizeBy, Confinement, globalHandlers, OwnershipService } from '@mer
 import { keepCeiling } from '@meridian/hlc'
 import { LoopScope, SideDuties } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
-import { Assignments, NodeRegistry, REGION_TIMING, regionalHandlers, RegionController } from '@meridian/region'
+import {
+  Assignments,
+  isLargeRegion,
+  NodeRegistry,
+  REGION_TIMING,
+  regionalHandlers,
+  RegionController,
+} from '@meridian/region'
 import type { LargeRegionLimits } from '@meridian/region'
 import { ChannelPool, FaultGate, gated, withLimits } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
@@ -24,6 +31,7 @@ import { openFeed } from './map/feed.ts'
 import { whileMember } from './start/membership.ts'
 import { openMoratorium } from './moratorium.ts'
 import { nodeParts } from './nodes/node-parts.ts'
+import { NodeQuestions } from './nodes/node-questions.ts'
 import { askCopyProgress, leaderServes, nodePositions } from './nodes/node-positions.ts'
 import { heirObjection } from './nodes/schema-gate.ts'
 import { composeOperations } from './operations.ts'
@@ -190,6 +198,8 @@ async function open(
   const feed = await openFeed(options, tiers, pool, hlc, running)
   const { router, others } = feed
 
+  const isLarge = (): boolean => isLargeRegion(regionView.nodes.size, options.limits)
+  const questions = new NodeQuestions({ address, servers: serversOfRegion(config), view: regionView, pool, isLarge })
   const nodesOf: ServerParts['nodesOf'] = (of) => {
     if (of === region) return regionView.nodeRecords()
     return router.knownMap(of)?.nodes.values()
@@ -246,7 +256,7 @@ async function open(
     onHandOver: (tookMs) => meter.regional(HAND_OVER, tookMs),
     random,
     positions,
-    load: loadPorts(pool, () => parts),
+    load: loadPorts(questions, () => parts),
     sideDuties,
     wallMs,
   })
@@ -273,6 +283,7 @@ async function open(
     ownership,
     pool,
     hlc,
+    questions,
     ...(still === undefined ? {} : { gate: still.promises }),
     replaceAfterMs,
     nodesOf,
@@ -348,6 +359,8 @@ async function open(
     inventory: new Inventory({ region, globalView, regionView, router }),
     registry: new NodeRegistry({ region, store: regionStore, view: regionView, writer }),
     ...nodeParts({ controller, assignments, pool, clock, scope, closing }),
+    isLarge,
+    questions,
     clusterVersion: () => globalView.clusterVersion,
     copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),
     isServed: (page, shard, abort) => leaderServes(positions, regionView.nodes, page, shard, abort),
