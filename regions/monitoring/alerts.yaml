@@ -113,6 +113,13 @@ groups:
         annotations:
           summary: Nodes of {{ $labels.region }} lead more shards than there are. An old leader has not learnt that it was replaced.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridiantwoleaders'
+      - alert: MeridianNodeEpochBehind
+        expr: max by (region, node) (meridian_stale_leader_epochs) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.node }} serves a shard with an epoch that is {{ $value }} behind that of {{ $labels.region }}.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridiannodeepochbehind'
       - alert: MeridianShardsLeaderless
         expr: max by (region) (meridian_shards_leaderless) > 0 unless on (region) ALERTS{alertname="MeridianPostgresDown",alertstate="firing"}
         for: 1m

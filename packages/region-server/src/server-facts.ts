@@ -2,7 +2,7 @@ import type { DrillResult, GlobalView } from '@meridian/global'
 import type { FailingDuty } from '@meridian/loop'
 import type { RolloutCounts, Webhook } from '@meridian/protocol'
 import { nodesByStatus, replicaCounts, replicasUp } from '@meridian/region'
-import type { RegionView, ReplicaCounts } from '@meridian/region'
+import type { RegionView, ReplicaCounts, StaleLeader } from '@meridian/region'
 import type { StreamReport } from '@meridian/router'
 import type { RttRow } from '@meridian/tax'
 import { streamRegion } from '@meridian/topology'
@@ -32,6 +32,8 @@ export interface ServerFacts {
   readonly nodes: ReadonlyMap<string, number>
   /** Silent nodes that the controller does not give up yet. 0 if another server is the controller. */
   readonly nodesHeldBack: number
+  /** At most four. Empty if another server is the controller. */
+  readonly staleLeaders?: readonly StaleLeader[]
   readonly replicas: ReplicaCounts & { readonly replicasUp: number }
   readonly operations: readonly OperationCount[]
   readonly feeds: readonly FeedSight[]
@@ -73,7 +75,7 @@ export interface FeedSight {
   readonly lagRevisions: bigint
 }
 
-/** Reads memory only. */
+/** Answers from memory, and waits for nothing. */
 export function serverFacts(server: ServerParts): ServerFacts {
   const { region, clock, wallMs, agent, rtts, globalView, regionView } = server
   const nowMs = clock.nowMs()

@@ -153,6 +153,8 @@ export class RigNode {
   paused = false
   /** While true the node goes on renewing, but does not apply its assignments. */
   deaf = false
+  /** While true the node goes on renewing and answering, but its assignments do not arrive. */
+  unassigned = false
   /** Whether its renewals say that it relies on no lease. */
   forgoesLease = false
   readonly leases: (RenewalAnswer & { nodeEpoch: NodeEpoch; untilMs: number; grantedMs: number })[] = []
@@ -192,6 +194,7 @@ export class RigNode {
   async follow(server: RigServer, signal: AbortSignal): Promise<void> {
     this.#followed = server
     for await (const update of server.assignments(this.id, signal)) {
+      if (this.unassigned) continue
       const { revision } = update
       if (this.#followed === server) {
         if (update.complete) this.held.clear()

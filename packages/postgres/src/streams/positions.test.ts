@@ -16,10 +16,12 @@ const ownership = { ...owner.copies[0], end: MIDDLE }
 const neighbour = { ...standby.copies[0], start: MIDDLE, end: EMPTY_KEY }
 const later = { ...neighbour, position: { ...neighbour.position, generation: 5 } }
 
-function positionWith(copies) {
+const asStandby = world.ranges.assignmentsOf(US).map((each) => ({ ...each, role: 'standby', generation: 6 }))
+
+function positionWith(copies, assignments = asStandby) {
   const [position] = positionsOf({
     self: US,
-    assignments: world.ranges.assignmentsOf(US).map((each) => ({ ...each, role: 'standby', generation: 6 })),
+    assignments,
     local: { ...owner, copies },
     peers: new Map([[EU, standby]]),
     synchronousStandby: undefined,
@@ -49,5 +51,15 @@ it('leaves it to the reader whether a list is owed, if the position is that of t
   ).toMatchObject({
     lastToken: { generation: 1n },
     losses: { compared: false, debt: undefined },
+  })
+})
+
+// The alert MeridianNodeEpochBehind compares this token with the region's.
+it('a leader reports that it serves under the token of the last assignment that it got', () => {
+  const assignments = world.ranges.assignmentsOf(US)
+  const [{ generation, epoch }] = assignments
+  expect(positionWith(owner.copies, assignments)).toMatchObject({
+    role: 'serving',
+    promised: { generation: BigInt(generation), epoch: BigInt(epoch) },
   })
 })

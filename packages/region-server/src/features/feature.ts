@@ -23,7 +23,7 @@ export interface Feature<Own = object> {
   ) => readonly Service[]
   /** Lines for `/readyz`. */
   readonly notes?: (server: ServerParts & Own) => readonly string[]
-  /** For `/metrics`. Reads memory only. */
+  /** For `/metrics`. Answers from memory, and waits for nothing. */
   readonly metrics?: (server: ServerParts & Own) => Partial<ServerFacts>
 }
 

@@ -25,6 +25,7 @@ const facts: ServerFacts = {
   stores: [{ tier: 'global', storedBytes: 5, quotaBytes: 100, isFull: false, raftTerm: 4n }],
   nodes: new Map([['up', 3]]),
   nodesHeldBack: 0,
+  staleLeaders: [{ nodeId: nodeId('n1'), epochs: 2 }],
   replicas: { shards: 4, leaderless: 1, replicasWanted: 12, replicasUp: 11 },
   operations: [{ kind: 'transfer', outcome: 'aborted', count: 2 }],
   feeds: [{ source: 'global', ageMs: 500, lagRevisions: 9n }],
@@ -86,6 +87,7 @@ it('the metrics have what the server counted, and what it knows once it has star
   expect(sample(text, 'meridian_clock_offset_seconds', { target: 'ap-southeast' })).toBe(-0.02)
   expect(sample(text, 'meridian_listener_certificate_left_ratio', { kind: 'nats', id: 'eu-west-s1' })).toBe(0.1)
   expect([sample(text, 'meridian_listener_roots_same', { kind: 'nats' }), asks]).toEqual([0, 1])
+  expect(sample(text, 'meridian_stale_leader_epochs', { node: 'n1' })).toBe(2)
   expect(sample(text, 'meridian_replicas_up')).toBe(11)
   expect(sample(text, 'meridian_drills_allowed')).toBe(1)
   expect(sample(text, 'meridian_drill_rehearsed_timestamp_seconds')).toBe(0)

@@ -75,6 +75,12 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
     read: ({ nodesHeldBack }) => nodesHeldBack,
   },
   {
+    name: 'meridian_stale_leader_epochs',
+    help: 'By how many epochs a node that still serves a shard is behind the region. Only the controller tells them, for at most four nodes.',
+    labels: ['node'],
+    read: ({ staleLeaders = [] }) => staleLeaders.map(({ nodeId, epochs }) => [{ node: nodeId }, epochs]),
+  },
+  {
     name: 'meridian_shards',
     help: 'Shards that the region owns.',
     read: ({ replicas }) => replicas.shards,
