@@ -111,6 +111,7 @@ it('a range is described from the shard of the key on, and a region by its zones
     shards: [{ start: key('c1'), hasKey: true, leader: NODE, replicas: [{ nodeId: NODE, zone: 'a', status: 'up' }] }],
     copies: [{ region: REGION, role: 'owner', current: true }],
   })
+  expect(range.shards[0]?.createdWallMs).toBeGreaterThan(0)
   const { zones, loss } = await views().describeRegion({ region: REGION }, CALL)
   expect(zones).toMatchObject([{ zone: 'a', nodes: 1, shardsLed: 3, shardsHeld: 3 }])
   expect(loss).toMatchObject({ votersLeft: 0, brake: expect.stringContaining('no majority') })

@@ -7,6 +7,7 @@ import {
   rangeIsOpen,
   shardAt,
   shardCount,
+  shardCreatedMs,
   shardEnd,
   shardToken,
 } from '@meridian/topology'
@@ -39,10 +40,12 @@ export interface ShardView extends Pick<RangeDescriptor, 'integerKeys'> {
   /** Undefined: the leader's record has not been seen. */
   readonly address: string | undefined
   readonly replicas: readonly NodeId[]
+  /** Milliseconds since 1970. Undefined: not known. */
+  readonly createdMs: number | undefined
 }
 
 /** The page under which a region leads a range. */
-export interface PageView extends Pick<RangeDescriptor, 'integerKeys'> {
+export interface PageView extends Pick<RangeDescriptor, 'integerKeys' | 'births'> {
   readonly page: Page
   readonly region: RegionId
   readonly addressOf: (node: NodeId) => string | undefined
@@ -69,6 +72,7 @@ export function viewOf(map: RouteMap, keyspace?: KeyspaceName): MapView {
       pages.set(range.rangeId, {
         page,
         ...(range.integerKeys && { integerKeys: true }),
+        ...(range.births && { births: range.births }),
         region: range.owner,
         addressOf: (node) => regional.nodes.get(node)?.address,
       })
@@ -106,7 +110,8 @@ export function knownShard(map: RouteMap, id: ShardId): ShardView {
 export const unseenText = (unseen: MapView['unseen']): string =>
   `the shards of ${counted(unseen.length, 'open range')} are not known: they are changing or lost, or their region gave no answer`
 
-function shardIn({ page, region, addressOf, integerKeys }: PageView, index: number): ShardView {
+function shardIn(view: PageView, index: number): ShardView {
+  const { page, region, addressOf, integerKeys } = view
   const shard = shardAt(page, index)
   const leader = shard.status === 'assigned' ? shard.leader : undefined
   return {
@@ -121,6 +126,7 @@ function shardIn({ page, region, addressOf, integerKeys }: PageView, index: numb
     leader,
     address: leader === undefined ? undefined : addressOf(leader),
     replicas: shard.replicas,
+    createdMs: shardCreatedMs(view, shard.shardId),
   }
 }
 

@@ -2,6 +2,7 @@ import type { HybridClock } from '@meridian/hlc'
 import { StampedWriter, TXN_OPERATIONS_MAX } from '@meridian/store'
 import type { Guard, Operation, Store, StoreRecord, Txn } from '@meridian/store'
 import {
+  birthOf,
   allowedRegions,
   checkResidency,
   decodeIncarnation,
@@ -172,7 +173,10 @@ export async function restoreRanges(
     await writer.ready(signal)
     const stamp = writer.stamp()
     const operations = ranges.flatMap(({ range, shardBounds }) => [
-      put(rangeKey(range.keyspace, range.start), encodeRange({ ...range, stamp })),
+      put(
+        rangeKey(range.keyspace, range.start),
+        encodeRange({ ...range, births: [birthOf(range.rangeId, stamp)], stamp }),
+      ),
       ...(rangeIsOpen({ ...range, stamp }) ? [put(openingKey(range.rangeId), encodeOpening(shardBounds))] : []),
     ])
     const txn = { guards: [isRestoring(of)], operations, onRefusalRead: [RESTORE_KEY] }

@@ -1,5 +1,5 @@
 import type { ClusterNode, ClusterShard } from '@meridian/protocol'
-import { factsOf, hostOf, keyBytes, nodeId, packedOf, rangeIsOpen, zoneId } from '@meridian/topology'
+import { factsOf, hostOf, keyBytes, nodeId, packedOf, rangeIsOpen, shardCreatedMs, zoneId } from '@meridian/topology'
 import type { ExpectedNode, Key, NodeRecord, RegionId } from '@meridian/topology'
 import { badField, optionalField } from '../request-fields.ts'
 import { namedRanges, namedRegion } from './cluster-parts.ts'
@@ -107,6 +107,7 @@ export function listHandlers(parts: () => ClusterParts): ClusterHandlers<'listNo
               keyspace,
               start: Buffer.from(keyBytes(shard.start)),
               end: Buffer.from(keyBytes(packed.endOf(index))),
+              createdWallMs: shardCreatedMs(range, shard.shardId),
             })
           }
         }

@@ -28,6 +28,7 @@ import {
   regionId,
   shardAt,
   shardCount,
+  shardCreatedMs,
   shardEnd,
   shardIndexOf,
   shardToken,
@@ -190,6 +191,7 @@ function shardOf(server: ViewParts, range: RangeDescriptor, page: Page, index: n
     leader: shard.status === 'assigned' ? shard.leader : undefined,
     replicas: [...replicasIn(server, range.owner, shard.replicas), ...range.standbys.flatMap(inStandby)],
     hasKey: shardIndexOf(page, key) === index,
+    createdWallMs: shardCreatedMs(range, shard.shardId),
   }
 }
 

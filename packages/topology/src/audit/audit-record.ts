@@ -101,6 +101,7 @@ const UNTOLD = new Set([
   'renewedWallMs',
   'losslessFrom',
   'losslessTo',
+  'births',
 ])
 const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation', 'integerKeys'] as const
 /** More such fields, by the prefix of the key. Events are made of single records, which must say what has ended or returned. */

@@ -5,6 +5,7 @@ import { following, named, refuse, startingAt } from '../ranges/ownership-rules.
 import type { OnRanges, OwnershipChange, OwnershipContext } from '../ranges/ownership-rules.ts'
 import type { MergedShards, RangeDescriptor } from '../ranges/range-descriptor.ts'
 import type { RangeMap } from '../ranges/range-map.ts'
+import { birthOf } from '../ranges/shard-births.ts'
 
 /** A step of the merge of the two shards of a range. `merge` is the operation of its `freeze`. */
 export type MergeStep =
@@ -54,7 +55,7 @@ export function mergeShards(map: RangeMap, command: MergeShardsCommand, context:
 function stepped(
   range: RangeDescriptor,
   step: MergeStep,
-  { operation, nextRangeId }: OwnershipContext,
+  { operation, nextRangeId, stamp }: OwnershipContext,
 ): Partial<RangeDescriptor> {
   if (step.kind === 'abort' || step.kind === 'commit') {
     if (!isMerging(range) || range.operation !== step.merge)
@@ -62,7 +63,7 @@ function stepped(
     if (step.kind === 'abort') return { status: 'active' }
     const { origin, ended, nodes } = step
     const merged = { shard: shardId(nextRangeId, 0), origin, ended, nodes }
-    return { status: 'active', generation: following(range.generation), merged }
+    return { status: 'active', generation: following(range.generation), merged, births: [birthOf(nextRangeId, stamp)] }
   }
   if (range.status !== 'active') refuse('RANGE_BUSY', `${named(range)} is ${range.status}; try again later`)
   if (step.kind === 'freeze') {

@@ -9,6 +9,7 @@ import type { OnRanges, OwnershipChange, OwnershipContext } from './ownership-ru
 import { rangeIsOpen } from './range-descriptor.ts'
 import type { NamedShard, RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
+import { birthOf, birthsFor } from './shard-births.ts'
 
 /** Each point becomes the start of a range; several may fall into the same range. A bound of a `cut` becomes permanent. */
 export interface SplitCommand extends OnRanges {
@@ -86,12 +87,17 @@ function partsOf(
   checkSettled(range)
   checkMergeFinished(range)
   const shards = command.kind === 'cut' && rangeIsOpen(range) ? namedShards(range, context) : range.shards
+  const known = shards ?? (rangeIsOpen(range) ? context.shardsOf?.(range) : undefined)
   return [range.start, ...points].map((start, index) => {
     const next = rangeId(context.nextRangeId + index)
     // The leftmost child keeps the id, so the start of a range id never changes (T6 needs this).
     const child = index === 0 ? range : held({ ...range, rangeId: rangeId(next - 1), cutFor: [] }, command)
     const part = { ...child, start, end: points[index] ?? range.end, ...decided(context, following(range.generation)) }
-    return shards === undefined ? part : { ...part, shards: shardsIn(part, shards, range.end, next) }
+    const own = known && shardsIn(part, known, range.end, next)
+    // A shard that is cut is named after the new range at one of its ends.
+    const newIds = [...(index > 0 ? [part.rangeId] : []), ...(index < points.length ? [next] : [])]
+    const births = [...birthsFor(range, own), ...newIds.map((id) => birthOf(id, context.stamp))]
+    return { ...part, ...(rangeIsOpen(range) && { births }), ...(shards && own && { shards: own }) }
   })
 }
 

@@ -20,6 +20,7 @@ import { rangeIsOpen, sameReplication } from './range-descriptor.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
 import { sameResidency } from './residency.ts'
+import { birthOf, birthsFor, birthsIn } from './shard-births.ts'
 
 /** `at` is the bound that disappears. */
 export interface MergeCommand extends OnRanges {
@@ -79,17 +80,20 @@ export function join(map: RangeMap, command: JoinCommand, context: OwnershipCont
   const puts = runs.map((run): RangeDescriptor => {
     const range = united(run, context)
     if (!rangeIsOpen(range)) return range
+    const births = [...birthsIn(run)]
     const shards = run
       .flatMap((each) => namedShards(each, context))
       .flatMap((shard, index, all) => {
         if (gone.has(shard.start)) return []
         if (!gone.has(all[index + 1]?.start)) return shard
         // It is named after a range id that no range gets.
-        return { shardId: shardId(rangeId(context.nextRangeId + used++), 0), start: shard.start }
+        const id = rangeId(context.nextRangeId + used++)
+        births.push(birthOf(id, context.stamp))
+        return { shardId: shardId(id, 0), start: shard.start }
       })
     if (shards.length > SHARDS_PER_PAGE_MAX)
       refuse('TOO_MANY_SHARDS', `${named(range)} would have ${shards.length} shards`)
-    return { ...range, shards }
+    return { ...range, shards, births: birthsFor({ births }, shards) }
   })
   const removes = runs.flatMap((run) => run.slice(1))
   return { ok: true, puts, removes, touched: runs.flat(), nextRangeId: rangeId(context.nextRangeId + used) }
@@ -115,7 +119,9 @@ function united(run: Run, context: OwnershipContext): RangeDescriptor {
   // Above all: with "left + 1", a token of the right half could look newer than a token of the merged range.
   const above = run.map(({ generation }) => generation).reduce((a, b) => (a > b ? a : b))
   const returnTo = run.every((range) => range.returnTo === first.returnTo) ? first.returnTo : undefined
-  return { ...first, end: (run.at(-1) ?? first).end, returnTo, ...decided(context, following(above)) }
+  const births = birthsFor({ births: birthsIn(run) }, undefined)
+  const { end } = run.at(-1) ?? first
+  return { ...first, end, returnTo, ...(births.length > 0 && { births }), ...decided(context, following(above)) }
 }
 
 /** The range before `right`. @throws MeridianError unless the two can become one */

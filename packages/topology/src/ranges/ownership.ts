@@ -34,6 +34,7 @@ import {
 import type { OnKeyspace, OnRanges, OwnershipChange, OwnershipContext, OwnershipDecision } from './ownership-rules.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
+import { birthOf } from './shard-births.ts'
 import { keepingResidency, setResidency } from './residency-changes.ts'
 import type { SetResidencyCommand } from './residency-changes.ts'
 import { mergeShards } from '../pages/shard-merge.ts'
@@ -222,7 +223,8 @@ function activate(map: RangeMap, command: ActivateCommand, context: OwnershipCon
     touched.push(range)
     if (range.status !== 'vacant') continue
     shardStarts(range, bounds)
-    puts.push({ ...range, status: 'active', ...decided(context, range.generation) })
+    const births = [birthOf(range.rangeId, context.stamp)]
+    puts.push({ ...range, status: 'active', births, ...decided(context, range.generation) })
     openings.set(range.rangeId, bounds)
   }
   return { ok: true, puts, removes: [], touched, nextRangeId: context.nextRangeId, openings }

@@ -73,6 +73,13 @@ export interface NamedShard {
   readonly start: Key
 }
 
+/** When the shards were created whose ids begin with `rangeId`. */
+export interface ShardBirth {
+  readonly rangeId: RangeId
+  /** From the stamp of the commit that created them, ms since 1970. */
+  readonly wallMs: number
+}
+
 /**
  * The record of a range in the global tier. It says which region orders the writes of these keys. It inherits the regions that
  * may store the data (`Residency`), the pool of nodes that may serve it (`InPool`), and the schema version that a leader must
@@ -120,6 +127,8 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
    * shards.
    */
   readonly shards?: readonly NamedShard[]
+  /** For people: see `shardCreatedMs`. Servers before 0.8.0 add nothing to this list. */
+  readonly births?: readonly ShardBirth[]
   /**
    * The jobs, such as moves of tenants, for which the range was cut off at its start. Once they have all ended, it may be
    * joined with its neighbour again. Absent: a person made that bound.

@@ -8,7 +8,7 @@ import type { Key } from '../keys/key.ts'
 import { NODE_DUTIES, NODE_STATUSES, nodeComplaint, regionComplaint } from '../nodes/node-record.ts'
 import type { NodeRecord, RegionRecord, ServerRelease } from '../nodes/node-record.ts'
 import { FAILOVER_POLICIES, RANGE_STATUSES, rangeComplaint } from '../ranges/range-descriptor.ts'
-import type { MergedShards, NamedShard, RangeDescriptor } from '../ranges/range-descriptor.ts'
+import type { MergedShards, NamedShard, RangeDescriptor, ShardBirth } from '../ranges/range-descriptor.ts'
 import type { KeyspaceSchema } from '../ranges/min-schema.ts'
 import type { FormerRegion } from '../ranges/residency.ts'
 import { generation, nodeEpoch } from '../token.ts'
@@ -77,6 +77,7 @@ const ranges = new RecordCodec<Omit<RangeDescriptor, 'minSchema'>>(
       }),
     ),
     shards: optional(list(shardField)),
+    births: optional(list(object<ShardBirth>({ rangeId: integer(rangeId), wallMs: integer() }))),
     cutFor: optional(list(text(operationId))),
     losslessFrom: optional(counter(generation)),
     losslessTo: optional(counter(generation)),

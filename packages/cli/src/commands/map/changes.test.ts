@@ -11,6 +11,7 @@ import {
   nodeId,
   nodeKey,
   pageKey,
+  rangeId,
   rangeKey,
   regionId,
   shardId,
@@ -25,7 +26,7 @@ import type { MapView } from '../../ask/map-view.ts'
 import { changeJson, changeLine } from './print-changes.ts'
 import { plain } from '../../print/paint.ts'
 import { keyspaceLines, rangeLines, summarizeKeyspaces } from '../../print/ranges.ts'
-import { shardLines } from '../shard/print.ts'
+import { shardJson, shardLines } from '../shard/print.ts'
 
 const layout = { width: 80, paint: plain }
 
@@ -94,9 +95,18 @@ describe('the printed map', () => {
     expect(Array.from(shardsOf(seen.pages.values()), (shard) => shard.shardId)).toEqual(['1.0'])
     expect(seen.unseen).toEqual([2])
     expect(shardLines([...shardsOf(seen.pages.values())], layout)).toEqual([
-      'shard  keyspace  start  end  region  leader  token  copies',
-      '1.0    cities           m    us      n1      g1.e1       2',
+      'shard  keyspace  start  end  region  leader  token  copies  created',
+      '1.0    cities           m    us      n1      g1.e1       2  unknown',
     ])
+  })
+
+  it('shows when a shard was created, or that this is not known', async () => {
+    const one = range(1, '', 'm', { births: [{ rangeId: rangeId(1), wallMs: Date.UTC(2027, 0, 5, 9, 30, 0, 250) }] })
+    const two = range(2, 'm', '')
+    const seen = await view([one, two], [page(one, 'n1', 1n), page(two, 'n1', 1n)])
+    const shards = [...shardsOf(seen.pages.values())]
+    expect(shards.map((shard) => shardJson(shard).createdAt)).toEqual(['2027-01-05T09:30:00.250Z', null])
+    expect(shardLines(shards, layout)[1]).toMatch(/ 2027-01-05T09:30:00Z$/)
   })
 
   it('lists ranges and keyspaces', () => {

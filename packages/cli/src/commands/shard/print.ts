@@ -1,8 +1,11 @@
 import { formatBound, formatKey, formatToken } from '@meridian/topology'
 import type { ShardView } from '../../ask/map-view.ts'
+import { timeJson } from '../../print/operations.ts'
 import { endJson, endText } from '../../print/ranges.ts'
 import { tableLines } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
+
+const createdAt = ({ createdMs = 0 }: ShardView): string | null => timeJson(BigInt(createdMs))
 
 export function shardJson(shard: ShardView) {
   const { shardId, rangeId, keyspace, region, token, leader, address, replicas } = shard
@@ -17,6 +20,7 @@ export function shardJson(shard: ShardView) {
     leader: leader ?? null,
     address: address ?? null,
     replicas,
+    createdAt: createdAt(shard),
   }
 }
 
@@ -32,6 +36,7 @@ export function shardLines(shards: readonly ShardView[], layout: Layout): string
       { title: 'leader', wrap: true },
       { title: 'token' },
       { title: 'copies', align: 'right' },
+      { title: 'created', wrap: true },
     ],
     shards.map((shard) => [
       shard.shardId,
@@ -42,6 +47,7 @@ export function shardLines(shards: readonly ShardView[], layout: Layout): string
       shard.leader === undefined ? { text: 'none', tone: 'bad' } : shard.leader,
       formatToken(shard.token),
       String(shard.replicas.length),
+      createdAt(shard)?.replace(/\.\d+Z$/, 'Z') ?? 'unknown',
     ]),
     layout,
   )

@@ -196,6 +196,12 @@ const shardColumns = (isSearch: boolean, integerKeys?: boolean): Column<Schemas[
       </span>
     ),
   },
+  {
+    title: 'Created',
+    class: 'optional',
+    cell: ({ createdWallMs }) =>
+      createdWallMs === undefined ? <span class="hint">unknown</span> : <Ago time={createdWallMs} />,
+  },
 ]
 
 const TRANSFERS: readonly Column<Schemas['Operation']>[] = [

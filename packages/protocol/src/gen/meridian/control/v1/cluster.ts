@@ -104,6 +104,8 @@ export interface ClusterShard {
   start: Buffer;
   /** Empty means unbounded. */
   end: Buffer;
+  /** When it was created, ms since 1970. Absent: not known, as for shards of versions before 0.8.0. */
+  createdWallMs?: number | undefined;
 }
 
 export interface RebalanceShardsRequest {
@@ -966,6 +968,7 @@ function createBaseClusterShard(): ClusterShard {
     keyspace: "",
     start: Buffer.alloc(0),
     end: Buffer.alloc(0),
+    createdWallMs: undefined,
   };
 }
 
@@ -991,6 +994,9 @@ export const ClusterShard: MessageFns<ClusterShard> = {
     }
     if (message.end.length !== 0) {
       writer.uint32(58).bytes(message.end);
+    }
+    if (message.createdWallMs !== undefined) {
+      writer.uint32(65).double(message.createdWallMs);
     }
     return writer;
   },
@@ -1062,6 +1068,14 @@ export const ClusterShard: MessageFns<ClusterShard> = {
             }
 
             message.end = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 8: {
+            if (tag !== 65) {
+              break;
+            }
+
+            message.createdWallMs = reader.double();
             continue;
           }
         }

@@ -284,6 +284,8 @@ export interface ShardSummary {
   replicas: ReplicaSummary[];
   /** It holds the key of the request. */
   hasKey: boolean;
+  /** When it was created, ms since 1970. Absent: not known, as for shards of versions before 0.8.0. */
+  createdWallMs?: number | undefined;
 }
 
 export interface ReplicaSummary {
@@ -2424,6 +2426,7 @@ function createBaseShardSummary(): ShardSummary {
     leader: undefined,
     replicas: [],
     hasKey: false,
+    createdWallMs: undefined,
   };
 }
 
@@ -2449,6 +2452,9 @@ export const ShardSummary: MessageFns<ShardSummary> = {
     }
     if (message.hasKey !== false) {
       writer.uint32(56).bool(message.hasKey);
+    }
+    if (message.createdWallMs !== undefined) {
+      writer.uint32(65).double(message.createdWallMs);
     }
     return writer;
   },
@@ -2520,6 +2526,14 @@ export const ShardSummary: MessageFns<ShardSummary> = {
             }
 
             message.hasKey = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 65) {
+              break;
+            }
+
+            message.createdWallMs = reader.double();
             continue;
           }
         }
