@@ -7,9 +7,9 @@ basePort: 24000
 wan: wan/aws.yaml
 
 etcd:
-  # One voter per region, Raft over the wide area: the election time-out is at least ten times the largest round trip of
-  # the matrix (235.8 ms), the heartbeat about one.
-  global: { heartbeat: 200ms, election: 2400ms, quota: 2GiB }
+  # One voter per region, Raft over the wide area: the election time-out is at least ten times the round trip that any
+  # voter needs to reach a majority (186.6 ms among the first three), the heartbeat about one.
+  global: { heartbeat: 200ms, election: 2s, quota: 2GiB }
   # Inside one region.
   regional: { heartbeat: 100ms, election: 1s, quota: 2GiB }
 

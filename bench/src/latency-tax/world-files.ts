@@ -15,7 +15,7 @@ const ELECTION_MS_MIN = 2400
 export function raftTimers(matrix: WanMatrix): RaftTimers {
   const ids = matrix.regionIds
   const largestMs = Math.max(...ids.flatMap((a) => ids.map((b) => matrix.rttMs(a, b))))
-  // Ten times 235.8 ms is the value of the committed topology; for longer round trips both grow together.
+  // The least timeout is ten times the largest round trip of the committed matrix; for longer round trips both grow together.
   const scale = Math.max(1, (10 * largestMs) / ELECTION_MS_MIN)
   return { heartbeatMs: Math.ceil(HEARTBEAT_MS_MIN * scale), electionMs: Math.ceil(ELECTION_MS_MIN * scale) }
 }

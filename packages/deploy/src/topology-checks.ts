@@ -254,7 +254,10 @@ function zoneWarnings({ id, hosts, etcdMembers, kubernetes }: TopologyRegion): s
     .map((zone) => `${id} stops when ${zone} is lost: ${membersIn(zone)} of its ${etcdMembers} etcd members are there`)
 }
 
-/** etcd recommends ten round trips; with less, a slow packet can look like a lost leader. */
+/**
+ * etcd recommends ten round trips; with less, a slow packet can look like a lost leader. The round trip to a majority counts: while
+ * that hears the leader, it ignores the pre-votes of the other members, and the leader does not step down.
+ */
 const ROUND_TRIPS_PER_ELECTION_MIN = 10
 
 /**
@@ -268,10 +271,17 @@ export function electionWarnings(
 ): string[] {
   const voters = regions.filter(({ voter }) => voter).map(({ id }) => id)
   const pairs = voters.flatMap((a, index) =>
-    voters.slice(index + 1).map((b) => ({ ends: `${a} and ${b}`, ms: rttMs(a, b) })),
+    voters.slice(index + 1).map((b) => ({ ids: [a, b], ends: `${a} and ${b}`, ms: rttMs(a, b) })),
   )
   const unknown = pairs.filter(({ ms }) => ms === undefined).map(({ ends }) => ends)
-  const [farthest] = pairs.toSorted((a, b) => (b.ms ?? 0) - (a.ms ?? 0))
+  // Any voter may lead. Each needs its nearest neighbours, up to a majority.
+  const needed = voters.flatMap(
+    (voter) =>
+      pairs.filter(({ ids }) => ids.includes(voter)).toSorted((a, b) => (a.ms ?? 0) - (b.ms ?? 0))[
+        Math.floor(voters.length / 2) - 1
+      ] ?? [],
+  )
+  const [farthest] = needed.toSorted((a, b) => (b.ms ?? 0) - (a.ms ?? 0))
   const leastMs = Math.ceil((ROUND_TRIPS_PER_ELECTION_MIN * (farthest?.ms ?? 0)) / 100) * 100
   const { electionMs } = etcd.global
   return [

@@ -44,7 +44,7 @@ describe('a topology file', () => {
       ['c', 2, 3, '127.0.0.1'],
     ])
     expect(topology).toMatchObject({ basePort: 24_000, timing: { nodeLeaseMs: 6000 }, moratorium: false })
-    expect(topology.etcd.global).toMatchObject({ heartbeatMs: 200, electionMs: 2400 })
+    expect(topology.etcd.global).toMatchObject({ heartbeatMs: 200, electionMs: 2000 })
   })
 
   it('sets the place of the leader of G; the default is the region with the lowest mean cost', () => {
@@ -232,12 +232,11 @@ describe('the committed topology', async () => {
     ])
   })
 
-  it('has an election timeout of at least ten times the largest round trip', () => {
-    const matrix: unknown = parse(readFileSync(new URL(topology.wan, `file://${COMMITTED}`), 'utf8'))
-    const rtts = JSON.stringify(matrix).match(/(?<="[a-z-]+":)[0-9.]+(?=[,}])/g) ?? []
-    const rttMsMax = Math.max(...rtts.map(Number))
-    expect(rttMsMax).toBeGreaterThan(100)
-    expect(topology.etcd.global.electionMs).toBeGreaterThanOrEqual(10 * rttMsMax)
+  it.each([3, 5])('has an election timeout of at least ten round trips to a majority of %i voters', (voters) => {
+    const { rttMs } = parse(readFileSync(new URL(topology.wan, `file://${COMMITTED}`), 'utf8')) as {
+      rttMs: Record<string, Record<string, number> | undefined>
+    }
+    expect(electionWarnings(firstRegions(topology, voters), (a, b) => rttMs[a]?.[b] ?? rttMs[b]?.[a])).toEqual([])
   })
 
   it('can be cut to fewer regions if the number of voters is valid', () => {
@@ -248,6 +247,18 @@ describe('the committed topology', async () => {
     expect(() => regionOf(topology, 'mars')).toThrow('no region "mars"; the regions are: us-east, eu-west')
   })
 })
+
+it.each([
+  ['{}', 200, 2000],
+  ['{election: 2400ms}', 200, 2400],
+  ['{heartbeat: 450ms}', 450, 2400],
+])(
+  'the global tier with %s has a heartbeat of %i ms and an election timeout of %i ms',
+  (set, heartbeatMs, electionMs) => {
+    const { etcd } = parseTopology(`${THREE}etcd: {global: ${set}}\n`, 't.yaml')
+    expect(etcd.global).toMatchObject({ heartbeatMs, electionMs })
+  },
+)
 
 describe('a warning about the election timeout', () => {
   const topology = parseTopology(
@@ -261,6 +272,10 @@ describe('a warning about the election timeout', () => {
       'etcd.global.election is 1s, less than ten round trips between a and c (235.8 ms): set at least 2400ms, or the global tier loses healthy leaders',
     ])
     expect(electionWarnings(topology, () => 100)).toEqual([])
+  })
+
+  it('does not appear for a far pair of voters if each has a majority nearby', () => {
+    expect(electionWarnings(topology, (a, b) => (a === 'a' && b === 'c' ? 900 : 100))).toEqual([])
   })
 
   it('names the round trips that are unknown', () => {

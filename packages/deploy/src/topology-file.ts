@@ -36,15 +36,17 @@ const ELECTION_MS_MAX = 50_000
 const ZONES_MAX = 16
 const NAME_CHARS_MAX = 28
 
-const etcdTier = (heartbeatMs: number, electionMs: number) =>
+/** @param besideHeartbeatMs the default election timeout of a file that sets the heartbeat */
+const etcdTier = (heartbeatMs: number, electionMs: number, besideHeartbeatMs = electionMs) =>
   z
     .strictObject({
-      heartbeat: durationField.default(heartbeatMs),
-      election: durationField.default(electionMs),
+      heartbeat: durationField.optional(),
+      election: durationField.optional(),
       quota: byteSizeField.default(2 * 2 ** 30),
     })
     .transform((texts, context): EtcdTier => {
-      const { heartbeat, election } = texts
+      const { heartbeat = heartbeatMs, election = texts.heartbeat === undefined ? electionMs : besideHeartbeatMs } =
+        texts
       const refuse = (message: string) =>
         context.issues.push({ code: 'custom', message, path: ['election'], input: texts })
       if (election < HEARTBEATS_PER_ELECTION_MIN * heartbeat) {
@@ -57,7 +59,9 @@ const etcdTier = (heartbeatMs: number, electionMs: number) =>
       return { heartbeatMs: heartbeat, electionMs: election, quotaBytes: texts.quota }
     })
 
-const globalTier = etcdTier(200, 2400)
+// With 2 s, commits resume within 5 s of the leader's crash unless the vote splits. A file that sets only the heartbeat has chosen
+// it for 2.4 s, the default before 0.8.0, and might be refused with less.
+const globalTier = etcdTier(200, 2000, 2400)
 const regionalTier = etcdTier(100, 1000)
 
 const natsField = z

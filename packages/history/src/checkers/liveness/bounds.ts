@@ -32,7 +32,7 @@ export interface Bounds {
 
 export const BOUNDS: Bounds = {
   actingRegionMs: 5_000,
-  actingGlobalMs: 6_000,
+  actingGlobalMs: 5_000,
   shardsMs: 10_000,
   firstOfRegionMs: 15_000,
   allOfRegionMs: 60_000,
