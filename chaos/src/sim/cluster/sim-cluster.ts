@@ -76,7 +76,8 @@ export class SimCluster {
     this.#store(
       'g',
       this.plans.map(({ region }) => ({ name: `g/${region}`, title: region, region })),
-      [2000, 4500],
+      // With the default timeout of 2 s, nearly all elections without a split vote end in this time.
+      [2000, 3800],
     )
     for (const { region, servers, nodes, client } of this.plans) {
       const members = [1, 2, 3].map((at) => ({ name: `e/${region}/${at}`, title: `${region}-e${at}`, region }))
