@@ -1602,33 +1602,13 @@ CREATE FUNCTION meridian.coverage() RETURNS jsonb
     LANGUAGE plpgsql
     AS $$
 declare
-  versions text := concat((select max(version) from meridian.copy), ' ', (select version from meridian.fence));
   known jsonb := nullif(current_setting('meridian.coverage', true), '');
 begin
-  if known ->> 'versions' = versions then return known; end if;
-  with parts as (
-    select start_key, end_key, id is null or state = 'open' as counts, null as stream, lease from meridian.shard
-    union all select start_key, end_key, document ->> 'state' = 'following'
-        and document #> '{unproven,difference}' is null, coalesce(stream, ''), null
-      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies
-      where document is not null and document -> 'refusal' is null
-  ), spans as (
-    select *, encode(start_key, 'hex') collate "C" as a, coalesce(nullif(encode(end_key, 'hex'), ''), 'g') collate "C" as b from parts
-  )
-  select jsonb_build_object('versions', versions,
-    'isAllOwned', (
-  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
-  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where stream is null) each), 'state', case when (
-  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
-  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where counts and stream is null) each) then 'owner'
-      when (
-  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
-  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where counts) each) then 'complete' when (
-  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
-  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where true) each) then 'coming' else 'absent' end,
-    'streams', array(select distinct stream from spans where counts and stream is not null),
-    'leases', array(select distinct lease from spans where counts and lease is not null)) into known;
-  return set_config('meridian.coverage', known::text, false);
+  if known #>> '{versions,log}' is not null and known -> 'versions' = jsonb_build_object('log', (select string_agg(xmin::text, ' ' order by oid) from pg_trigger
+  where tgrelid in ('meridian.shard'::regclass, 'meridian.copy'::regclass) and tgfoid = 'meridian.log_changed_keys'::regproc
+    and tgenabled = 'A' having count(*) = 10),
+    'shard', coalesce((select n from meridian.changed_keys where source = 'shard' order by 1 desc limit 1), 0), 'copy', coalesce((select n from meridian.changed_keys where source = 'copy' order by 1 desc limit 1), 0)) then return known; end if;
+  return set_config('meridian.coverage', meridian.update_coverage(known)::text, false);
 end $$;
 
 CREATE FUNCTION meridian.create_claim_trigger(target regclass) RETURNS void
@@ -1883,6 +1863,35 @@ begin
   return pg_catalog.encode(pg_catalog.convert_to(tenant, 'UTF8'), 'hex');
 exception when others then
   return null;
+end $$;
+
+CREATE FUNCTION meridian.first_gap(question text, a text, b text) RETURNS text
+    LANGUAGE plpgsql STABLE
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET enable_sort TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+declare
+  first_key bytea := decode(a, 'hex');
+  last_end bytea := meridian.bound(decode(nullif(b, 'g'), 'hex'));
+  reached bytea := first_key;
+  part record;
+begin
+  -- The rows that cover nothing are read too. A filter could pass over thousands of them, although the first shows a gap.
+  for part in select * from (
+      (select start_key, meridian.bound(end_key) as end_key, question in ('owned', 'kept') or (id is null or state = 'open') as covers
+        from meridian.shard where start_key < last_end
+          and start_key >= coalesce((select start_key from meridian.shard where start_key <= first_key order by 1 desc limit 1), first_key) order by start_key)
+      union all (select start_key, lead(start_key, 1, last_end) over (order by start_key),
+          case question when 'counting' then document is not null and document -> 'refusal' is null and document ->> 'state' = 'following' and document #> '{unproven,difference}' is null when 'kept' then document is not null and document -> 'refusal' is null end
+        from meridian.copy where start_key < last_end
+          and start_key >= coalesce((select start_key from meridian.copy where start_key <= first_key order by 1 desc limit 1), first_key) order by start_key)) parts order by start_key loop
+    exit when part.start_key > reached or reached >= last_end;
+    if part.covers and part.end_key > reached then reached := part.end_key; end if;
+  end loop;
+  return case when reached < last_end then encode(reached, 'hex') end;
 end $$;
 
 CREATE FUNCTION meridian.follow(target regclass, image anyelement, whose text) RETURNS boolean
@@ -2806,6 +2815,33 @@ CREATE FUNCTION meridian.local_names() RETURNS SETOF name
     LANGUAGE sql STABLE SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $$select relname from meridian.local_table join pg_class c on c.oid = relation$$;
+
+CREATE FUNCTION meridian.log_changed_keys() RETURNS trigger
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET enable_sort TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+declare
+  its_source text collate "default" := tg_table_name;
+  next bigint := coalesce((select n from meridian.changed_keys where source = its_source order by 1 desc limit 1), 0) + 1;
+  first_key text := '';
+  last_end text := 'g';
+begin
+  if tg_op <> 'TRUNCATE' and its_source = 'shard' then
+    select min(encode(start_key, 'hex') collate "C"), max(coalesce(nullif(encode(end_key, 'hex') collate "C", ''), 'g')) into first_key, last_end from changed;
+  elsif tg_op <> 'TRUNCATE' then
+    -- A copy reaches up to the next row.
+    select min(encode(start_key, 'hex') collate "C"), max(encode(start_key, 'hex') collate "C") into first_key, last_end from changed;
+    last_end := coalesce(nullif(encode((select start_key from meridian.copy where start_key > decode(last_end, 'hex') order by 1 limit 1), 'hex') collate "C", ''), 'g');
+  end if;
+  if first_key is null then return null; end if;
+  insert into meridian.changed_keys values (its_source, next, first_key, last_end);
+  delete from meridian.changed_keys where source = its_source and n = next - 100;
+  return null;
+end $$;
 
 CREATE FUNCTION meridian.look_for_changes() RETURNS jsonb
     LANGUAGE plpgsql
@@ -4712,6 +4748,59 @@ begin
   return place;
 end $$;
 
+CREATE FUNCTION meridian.update_coverage(known jsonb) RETURNS jsonb
+    LANGUAGE plpgsql STABLE
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET enable_sort TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+declare
+  versions jsonb := jsonb_build_object('log', (select string_agg(xmin::text, ' ' order by oid) from pg_trigger
+  where tgrelid in ('meridian.shard'::regclass, 'meridian.copy'::regclass) and tgfoid = 'meridian.log_changed_keys'::regproc
+    and tgenabled = 'A' having count(*) = 10),
+    'shard', coalesce((select n from meridian.changed_keys where source = 'shard' order by 1 desc limit 1), 0), 'copy', coalesce((select n from meridian.changed_keys where source = 'copy' order by 1 desc limit 1), 0));
+  seen jsonb := known -> 'versions';
+  changed jsonb := '[["", "g"]]';
+  gaps jsonb := '{}';
+  question text;
+begin
+  if seen ->> 'log' = versions ->> 'log' and (select every((versions -> its)::bigint - (seen -> its)::bigint between 0 and 100)
+      from unnest('{shard, copy}'::text[]) its) then
+    changed := to_jsonb(array(select distinct jsonb_build_array(a, b) from meridian.changed_keys
+      where source = 'shard' and n > (seen -> 'shard')::bigint or source = 'copy' and n > (seen -> 'copy')::bigint));
+  end if;
+  foreach question in array '{open, owned, counting, kept}'::text[] loop
+    -- The rows of these questions include those of an earlier one.
+    if gaps -> 'open' = '[]' or question = 'kept' and '[]' in (gaps -> 'owned', gaps -> 'counting') then
+      gaps := gaps || jsonb_build_object(question, '[]'::jsonb);
+      continue;
+    end if;
+    with ranges as (
+      select (it ->> 0) collate "C" as a, (it ->> 1) collate "C" as b from jsonb_array_elements(changed || coalesce(known -> 'gaps' -> question, '[]')) it
+    ), merged as (
+      select min(a) as a, max(b) as b from (select a, b, count(*) filter (where a > reached) over (order by a, b) as run
+        from (select a, b, max(b) over (order by a, b rows between unbounded preceding and 1 preceding) as reached from ranges) sorted) runs
+      group by run
+    ), found as (
+      select gap collate "C" as a, b, least(row_number() over (order by b), 8) as place
+      from merged, meridian.first_gap(question, a, b) gap where gap is not null
+    )
+    select gaps || jsonb_build_object(question, array(select jsonb_build_array(min(a), max(b)) from found group by place)) into gaps;
+  end loop;
+  return jsonb_build_object('versions', versions, 'gaps', gaps, 'isAllOwned', gaps -> 'owned' = '[]',
+    'state', case '[]'::jsonb when gaps -> 'open' then 'owner' when gaps -> 'counting' then 'complete' when gaps -> 'kept' then 'coming' else 'absent' end,
+    'streams', array(with recursive found (it) as (
+        (select coalesce(stream, '') from meridian.copy where document is not null and document -> 'refusal' is null and document ->> 'state' = 'following' and document #> '{unproven,difference}' is null order by 1 limit 1)
+        union all select (select coalesce(stream, '') from meridian.copy where document is not null and document -> 'refusal' is null and document ->> 'state' = 'following' and document #> '{unproven,difference}' is null and coalesce(stream, '') > it order by 1 limit 1) from found where it is not null)
+      select it from found where it is not null),
+    'leases', array(with recursive found (it) as (
+        (select lease from meridian.shard where (id is null or state = 'open') order by 1 limit 1)
+        union all select (select lease from meridian.shard where (id is null or state = 'open') and lease > it order by 1 limit 1) from found where it is not null)
+      select it from found where it is not null));
+end $$;
+
 CREATE FUNCTION meridian.use_update_of(target regclass) RETURNS void
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -4983,6 +5072,13 @@ CREATE UNLOGGED SEQUENCE meridian.calm
     MINVALUE -9223372036854775808
     NO MAXVALUE
     CACHE 1;
+
+CREATE TABLE meridian.changed_keys (
+    source text NOT NULL,
+    n bigint NOT NULL,
+    a text COLLATE pg_catalog."C",
+    b text COLLATE pg_catalog."C"
+);
 
 CREATE SEQUENCE meridian.check_tickets
     AS integer
@@ -6121,6 +6217,9 @@ ALTER TABLE ONLY meridian.applied_mixed
 ALTER TABLE ONLY meridian.boot
     ADD CONSTRAINT boot_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY meridian.changed_keys
+    ADD CONSTRAINT changed_keys_pkey PRIMARY KEY (source, n);
+
 ALTER TABLE ONLY meridian.child_table
     ADD CONSTRAINT child_table_pkey PRIMARY KEY (relation, "position");
 
@@ -6310,9 +6409,13 @@ ALTER TABLE ONLY meridian.uuid_key_rule
 ALTER TABLE ONLY meridian.worker_restart
     ADD CONSTRAINT worker_restart_pkey PRIMARY KEY (stream, from_lsn);
 
+CREATE INDEX copy_stream ON meridian.copy USING btree (COALESCE(stream, ''::text)) WHERE ((document IS NOT NULL) AND ((document -> 'refusal'::text) IS NULL) AND ((document ->> 'state'::text) = 'following'::text) AND ((document #> '{unproven,difference}'::text[]) IS NULL));
+
 CREATE INDEX copy_version ON meridian.copy USING btree (version);
 
 CREATE INDEX lost_saved ON meridian.lost USING btree (shard) WHERE (saved_at IS NOT NULL);
+
+CREATE INDEX shard_lease ON meridian.shard USING btree (lease) WHERE ((id IS NULL) OR (state = 'open'::text));
 
 CREATE INDEX shard_low_idx ON meridian.shard USING btree (low);
 
@@ -6366,6 +6469,46 @@ ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER await_tables;
 
 CREATE TRIGGER keep_barrier BEFORE UPDATE ON meridian.mark FOR EACH ROW WHEN (((old.term = ''::text) AND (old.barrier IS NOT NULL) AND (new.barrier IS DISTINCT FROM old.barrier))) EXECUTE FUNCTION meridian.keep_barrier();
 
+CREATE TRIGGER log_delete AFTER DELETE ON meridian.copy REFERENCING OLD TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER log_delete;
+
+CREATE TRIGGER log_delete AFTER DELETE ON meridian.shard REFERENCING OLD TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.shard ENABLE ALWAYS TRIGGER log_delete;
+
+CREATE TRIGGER log_insert AFTER INSERT ON meridian.copy REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER log_insert;
+
+CREATE TRIGGER log_insert AFTER INSERT ON meridian.shard REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.shard ENABLE ALWAYS TRIGGER log_insert;
+
+CREATE TRIGGER log_truncate AFTER TRUNCATE ON meridian.copy FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER log_truncate;
+
+CREATE TRIGGER log_truncate AFTER TRUNCATE ON meridian.shard FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.shard ENABLE ALWAYS TRIGGER log_truncate;
+
+CREATE TRIGGER log_update_new AFTER UPDATE ON meridian.copy REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER log_update_new;
+
+CREATE TRIGGER log_update_new AFTER UPDATE ON meridian.shard REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.shard ENABLE ALWAYS TRIGGER log_update_new;
+
+CREATE TRIGGER log_update_old AFTER UPDATE ON meridian.copy REFERENCING OLD TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER log_update_old;
+
+CREATE TRIGGER log_update_old AFTER UPDATE ON meridian.shard REFERENCING OLD TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION meridian.log_changed_keys();
+
+ALTER TABLE meridian.shard ENABLE ALWAYS TRIGGER log_update_old;
+
 CREATE CONSTRAINT TRIGGER meridian_delete AFTER DELETE ON meridian.tombstone DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (meridian.admit_global((old.tableoid)::regclass)) EXECUTE FUNCTION meridian.at_global_commit();
 
 CREATE TRIGGER meridian_guard_delete BEFORE DELETE ON meridian.tombstone FOR EACH ROW WHEN (meridian.skips(NULL::text)) EXECUTE FUNCTION meridian.skip();
@@ -6393,6 +6536,10 @@ ALTER TABLE meridian.boot ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.burial FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.burial ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.changed_keys FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.changed_keys ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.checked_delete FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

@@ -118,8 +118,12 @@ it.skipIf(skipped)(`an upgrade from 0.7.0 with global tables equals a new instal
   const [agent, freshAgent, app] = [await database.connect(), await fresh.connect(), await database.session()]
   await previous.install(agent, tables, { keyType: 'bigint' })
   await previous.openShard(agent, SHARD, HOUR)
+  // This session keeps the coverage that it has computed before the upgrade.
+  const coverage = (): Promise<unknown> => present.value(agent, 'select meridian.coverage()')
+  expect(await coverage()).toMatchObject({ state: 'owner' })
 
   for (const db of [agent, freshAgent]) await present.install(db, tables, { keyType: 'bigint' })
+  expect(await coverage()).toMatchObject({ state: 'owner', versions: { log: expect.any(String) } })
   // The first agent drops the functions with which running commits of 0.7.0 sign their requests.
   await createSecret(agent)
   // Some functions name the OIDs of tables.
@@ -129,6 +133,11 @@ it.skipIf(skipped)(`an upgrade from 0.7.0 with global tables equals a new instal
   expect(await write(app, 1)).toBe('ok')
   await previous.freezeShard(agent, SHARD.id)
   expect(await write(app, 1)).toBe('RANGE_FROZEN')
+  expect(await coverage()).toMatchObject({ state: 'coming', isAllOwned: true })
+  await previous.removeShard(agent, SHARD.id)
+  expect(await coverage()).toMatchObject({ state: 'absent', isAllOwned: false })
+  await previous.openShard(agent, SHARD, HOUR)
+  expect(await coverage()).toMatchObject({ state: 'owner', isAllOwned: true })
 })
 
 it.skipIf(skipped)(

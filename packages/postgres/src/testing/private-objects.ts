@@ -13,12 +13,12 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   claims_for commit_mixed compile_child compile_children continues copies_in coverage
   decision_for declare_unread doubt durable
   echoes end_blocker end_stream exempt_names
-  follow follow_exemptions follow_value
+  first_gap follow follow_exemptions follow_value
   give_up_tenant global_parents guard_ddl guard_period
   has_mark_after has_vote hmac hmac_pads
   id_sequences image_query image_sql index_keys index_shape insert_claim is_sound is_source is_upsert
   keep_barrier key_condition keys_to_tenants
-  leave_update_of list_sources look_for_changes
+  leave_update_of list_sources log_changed_keys look_for_changes
   mark_cascade may_be_refused may_change_claim merge_claim missing_claim_triggers
   name_mixed names_of net_changes next_mark next_of next_version note_copy_writer note_due_references note_duplicate_handling note_restart note_unclaimed
   only_agent open_request outdated_claim_copies outdated_copies
@@ -27,14 +27,14 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
   table_states take_packet take_pending_claims tell_ids tenant_of_parent timeline try_cascade
-  unseen
+  unseen update_coverage
   with_successors write_as_application write_claim write_claim_briefly write_claim_copies
   xor`)
 
 export const PRIVATE_RELATIONS = namesIn(`
   agent applied_mixed
   boot burial
-  check_tickets checked_delete
+  changed_keys check_tickets checked_delete
   claim claim_doubt claim_key_place claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at copy_writer
   course
   drawn due_reference

@@ -4,6 +4,7 @@ import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { raiseSql } from '../refusals.ts'
+import { SHARD_COVERAGE_SQL } from '../sql/coverage-sql.ts'
 import { KIND_SQL } from '../sql/kind-sql.ts'
 import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
 import { admitCopiesSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
@@ -123,7 +124,7 @@ do $$ begin
   for n in 1..${LEASES} loop
     execute format('create unlogged sequence meridian.lease_%1$s minvalue 0', n);
   end loop;
-end $$;
+end $$;${SHARD_COVERAGE_SQL}
 create unlogged sequence if not exists meridian.calm minvalue ${-(2n ** 63n)};
 create unlogged sequence if not exists meridian.narrowed;
 create unlogged sequence if not exists meridian.revoked;

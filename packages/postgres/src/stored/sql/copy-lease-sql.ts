@@ -1,5 +1,6 @@
 import { CALM, CALM_STEP_MS } from '../fence/admit-sql.ts'
 import { BASE_LOCKS } from '../fence/locks.ts'
+import { COVERAGE_SQL } from './coverage-sql.ts'
 
 // Prevents stale or partial results when a statement reads tenants that other regions own. Example: a report counts all orders
 // in eu-west while replication from us-east has stalled, and would silently miss the new ones. So proxies poll the database for
@@ -98,14 +99,6 @@ export const COPY_LEASE = {
 } as const
 
 /**
- * SQL for whether the rows of `spans` that meet the condition cover all keys without a gap. Each row reaches from the key `a` to the key
- * `b`, both in hex. The letter `g` sorts after all hex digits, and stands for a range without an upper bound.
- */
-const covers = (condition: string): string => `(
-  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
-  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where ${condition}) each)`
-
-/**
  * The database's side of {@link COPY_LEASE}. The script is idempotent. Proxies poll `watch_copy`, which takes these steps:
  *
  * 1. It reads the receipt and the echo of each source.
@@ -127,9 +120,7 @@ const covers = (condition: string): string => `(
  *   leases. The test with `CALM` is a cheap proof that none has ended, and spares it reading each one.
  * - `declare_unread` has nothing to do with `isUnread`. It tells the home (the owner of the rows without a tenant) that this
  *   database has had no session for a while, so that writes of those rows need not wait for it.
- * - In `coverage`, a range `counts` if it is an open shard, has tenants that no shard has taken yet (no `id`), or is a complete
- *   copy that gets its owner's changes (`following`) and is not suspected to differ (`unproven`). A copy with a `refusal` has
- *   stopped at a row that it cannot apply, and is left out. A sealed copy is one that no longer gets changes.
+ * - A sealed copy is one that no longer gets changes.
  * - An insert into `meridian.signal` is a message to all subscribers. Only its WAL record matters, so the row is deleted at once.
  *   `durable` makes the commit wait for the disk, but not for another region.
  */
@@ -164,31 +155,7 @@ begin
   return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms) || meridian.declare_unread()
     from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2) where s.document ->> 'kind' = 'steady');
 end $$;
-
--- What the fence and the copies cover. A session keeps it until one of them changes. Keys are in hex, and g is above all.
-create or replace function meridian.coverage() returns jsonb language plpgsql as $$
-declare
-  versions text := concat((select max(version) from meridian.copy), ' ', (select version from meridian.fence));
-  known jsonb := nullif(current_setting('meridian.coverage', true), '');
-begin
-  if known ->> 'versions' = versions then return known; end if;
-  with parts as (
-    select start_key, end_key, id is null or state = 'open' as counts, null as stream, lease from meridian.shard
-    union all select start_key, end_key, document ->> 'state' = 'following'
-        and document #> '{unproven,difference}' is null, coalesce(stream, ''), null
-      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies
-      where document is not null and document -> 'refusal' is null
-  ), spans as (
-    select *, encode(start_key, 'hex') collate "C" as a, coalesce(nullif(encode(end_key, 'hex'), ''), 'g') collate "C" as b from parts
-  )
-  select jsonb_build_object('versions', versions,
-    'isAllOwned', ${covers('stream is null')}, 'state', case when ${covers('counts and stream is null')} then 'owner'
-      when ${covers('counts')} then 'complete' when ${covers('true')} then 'coming' else 'absent' end,
-    'streams', array(select distinct stream from spans where counts and stream is not null),
-    'leases', array(select distinct lease from spans where counts and lease is not null)) into known;
-  return set_config('meridian.coverage', known::text, false);
-end $$;
-
+${COVERAGE_SQL}
 -- See CopyStatus. The lock orders a new lease and the word that none runs.
 create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb ${AS_AGENT} as $$
 declare

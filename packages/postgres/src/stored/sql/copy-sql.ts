@@ -1,5 +1,5 @@
 import { KEY_BYTES_MAX } from '@meridian/topology'
-import { BASE_LOCKS } from '../fence/fence-sql.ts'
+import { BASE_LOCKS } from '../fence/locks.ts'
 
 // Defines the table `meridian.copy`, which maps ranges of tenant keys to copies. A copy is a JSON document that says what this
 // database's rows of the range are: owned here, replicated by a certain subscription (stream), or outdated.
