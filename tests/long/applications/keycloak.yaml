@@ -101,7 +101,6 @@ claims:
     - constr_component_pk
     - constraint_7
     - constraint_a
-    - constraint_auth_exec_pk
     - constraint_auth_flow_pk
     - constraint_auth_pk
     - constraint_f
