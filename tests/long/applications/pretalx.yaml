@@ -36,7 +36,6 @@ tables:
   - { name: submission_reviewscore, via: category_id }
   - { name: submission_reviewscorecategory, via: event_id }
   - { name: submission_reviewscorecategory_limit_tracks, via: reviewscorecategory_id }
-  - { name: submission_speakerrole, via: submission_id }
   - { name: submission_submission, via: event_id }
   - { name: submission_submission_assigned_reviewers, via: submission_id }
   - { name: submission_submission_tags, via: submission_id }
@@ -54,6 +53,7 @@ directory:
   - { name: event_team_members, via: team_id }
   - { name: event_teaminvite, via: team_id }
   - { name: submission_question_limit_teams, via: team_id }
+  - { name: submission_speakerrole, via: submission_id }
 global:
   - person_user
   - auth_permission
