@@ -128,7 +128,8 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   const isIncluded =
     ownership !== undefined && includes(ownership, was) && (isKnown || ownership.history[was.node]?.boot === was.boot)
   const isHeld = isIncluded || isHeldElsewhere(facts, was, copy)
-  if (isHeld === false) {
+  // Rows that are known to differ must be compared with an owner's first, whatever the positions say.
+  if (isHeld === false || (was.differs === true && ownership === undefined)) {
     const peerAt = ownership && presentPosition(facts, ownership)
     const keep: Step = {
       kind: 'note-unlisted',
@@ -139,7 +140,7 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
       keeps: true,
       peerAt,
     }
-    if (isHeldElsewhere(facts, was, copy, isKnownOrPromoted) === false) return [keep]
+    if (isHeld === false && isHeldElsewhere(facts, was, copy, isKnownOrPromoted) === false) return [keep]
     if (ownership !== undefined) return [saveBeside(facts, copy, ownership, undefined)]
     // A new owner saves its differing rows when it fetches the range. Any other database waits for an owner to compare
     // with, and keeps its rows if none appears, as after the deletion of the keyspace.
