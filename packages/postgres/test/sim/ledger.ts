@@ -209,8 +209,11 @@ export class Ledger {
   }
 
   checkDeleted(db: Database, rows: readonly Row[]): void {
-    const last = rows.filter((row) => !this.#exists(row) && this.#isProtected(row))
+    const gone = rows.filter((row) => !this.#exists(row))
+    const last = gone.filter((row) => this.#isProtected(row))
     if (last.length > 0) throw new Violation('last copy', `${db.node} has deleted ${last.join()}`)
+    // These rows were exempt, and are lost. An older backup that brings one back does not make it protected again.
+    for (const row of gone) this.protectedRows.delete(row)
   }
 
   checkHas(db: Database, rows: readonly Row[], when: string): void {
