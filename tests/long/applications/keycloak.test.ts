@@ -297,6 +297,8 @@ const keycloak: Tour = {
     return (await api<Row>(visit, 'GET', '')).id
   },
   steps,
+  // Keycloak answers a failed search for users with an empty list.
+  hiddenError: /User storage provider \S+ failed during/,
   failing: {},
 }
 

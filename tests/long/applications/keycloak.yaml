@@ -1,4 +1,4 @@
-# As meridian postgres inspect writes it, with the tenant realm.
+# As meridian postgres inspect writes it, with the tenant realm, and the parent of federated_identity that the advice names.
 keyspace: keycloak
 column: realm_id
 tables:
@@ -25,7 +25,7 @@ tables:
   - fed_user_group_membership
   - fed_user_required_action
   - fed_user_role_mapping
-  - federated_identity
+  - { name: federated_identity, via: user_id }
   - federated_user
   - { name: group_attribute, via: group_id }
   - { name: group_role_mapping, via: group_id }
@@ -59,14 +59,14 @@ tables:
   - user_federation_mapper
   - { name: user_federation_mapper_config, via: user_federation_mapper_id }
   - user_federation_provider
-  - { name: user_group_membership, via: user_id }
   - { name: user_required_action, via: user_id }
   - { name: user_role_mapping, via: user_id }
   - { name: web_origins, via: client_id }
-# As the advice names them, without the tables of content: roles, memberships of groups and identities of users.
+# As the advice names them, without the tables of content: roles and identities of users.
 directory:
   - authentication_execution
   - { name: realm, column: id }
+  - { name: user_group_membership, via: user_id }
 global:
   - client_auth_flow_bindings
   - client_scope_client

@@ -119,7 +119,7 @@ function Crossings({ keyspace }: { readonly keyspace: string }): JSX.Element {
           )}
           <Card
             title="Forwarded, probed and refused"
-            hint={`The most time first, without their values.${statements.length > LISTED_MAX ? ` These are the first ${LISTED_MAX}.` : ''}`}
+            hint={`Refused statements first, and then by time. Their values are left out.${statements.length > LISTED_MAX ? ` These are the first ${LISTED_MAX}.` : ''}`}
           >
             <Table
               label="Statements"

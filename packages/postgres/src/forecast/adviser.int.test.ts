@@ -108,6 +108,17 @@ it('names the columns that would leave the region, and no value', async () => {
   )
 })
 
+it.each(['select from posts where id in (7, 8)', 'select from posts where org_id in (1, 2)'])(
+  'does not call %s harmless once it has been refused',
+  async (sql) => {
+    const seen = new SeenStatements()
+    seen.useCatalog(json)
+    seen.cross(analyze(sql), { outcome: 'refused', reason: 'no-complete-copy', why: '' })
+    await seen.advise()
+    expect(seen.crossings()).toMatchObject([{ remedies: [{ text: expect.stringMatching(/several owners/) }] }])
+  },
+)
+
 it('counts the cursors that a driver numbers as one statement', () => {
   const seen = new SeenStatements()
   for (const n of [1, 2]) seen.cross(analyze(`declare "_curs_13996_${n}" cursor for select from posts`), FORWARDED)

@@ -6,7 +6,7 @@ import { Adviser, riskOf } from './adviser.ts'
 import { needsOf } from './need.ts'
 import type { Needed } from './need.ts'
 import { RefusedStatements } from './refused.ts'
-import { isAboutRows, remedyByCause } from './remedies.ts'
+import { isAboutRows, remedyByCause, unlessRefused } from './remedies.ts'
 import type { Remedy } from './remedies.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
 
@@ -268,6 +268,7 @@ export class SeenStatements {
       Object.assign(entry, { calls: 0, totalMs: 0, lastMs: this.#nowMs(), remedies: [] })
       return
     }
-    entry.remedies = now && isAboutRows(cause, now) ? await adviser.remediesFor(now) : [remedyByCause(cause)]
+    entry.remedies =
+      now && isAboutRows(cause, now) ? unlessRefused(await adviser.remediesFor(now), cause) : [remedyByCause(cause)]
   }
 }

@@ -9,6 +9,12 @@ import type { GatherParts } from './gather-statements.ts'
 
 const LISTED_MAX = 1000
 
+const isRefused = ({ outcome }: Crossing): number => Number(outcome === 'refused')
+
+/** Refusals are not timed, so by time alone they would come last, behind the limit of the list. */
+const worstFirst = (a: Crossing, b: Crossing): number =>
+  isRefused(b) - isRefused(a) || b.totalMs - a.totalMs || b.calls - a.calls || a.text.localeCompare(b.text)
+
 /** Gathers the statements that the proxies of all regions have forwarded, probed or refused. */
 export async function listCrossings(
   server: GatherParts & Pick<ServerParts, 'nodesOf'>,
@@ -32,7 +38,7 @@ export async function listCrossings(
     }
   }
   await Promise.all([...server.globalView.regions.keys()].map(ask))
-  statements.sort((a, b) => b.totalMs - a.totalMs || b.calls - a.calls || a.text.localeCompare(b.text))
+  statements.sort(worstFirst)
   return {
     statements: statements.slice(0, LISTED_MAX),
     advice: adviceFor(statements, keyspace),

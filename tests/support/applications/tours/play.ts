@@ -144,7 +144,7 @@ async function playRound(lab: TourLab, tour: Tour, user: User, oracle: User, rou
     const name = `${user.tenant}: ${step.name}`
     let answer: { value: unknown } | undefined
     const play = (): Promise<void> =>
-      explained(user.site, () => step.play(visit)).then(
+      explained(user.site, () => step.play(visit), tour.hiddenError).then(
         (value) => void (answer = { value }),
         (error: unknown) => say(`${name} fails: ${messageOf(error)}`),
       )
@@ -194,13 +194,19 @@ function visitOf({ tenant, site, browser, notes: seeded }: User, round: number, 
 }
 
 /** Adds the errors that the web server has logged meanwhile to a failure of the work. */
-async function explained<T>(site: Instance, work: () => Promise<T>): Promise<T> {
+async function explained<T>(site: Instance, work: () => Promise<T>, hiddenError?: RegExp): Promise<T> {
   const before = site.logs().slice(-500)
+  const logged = (): string => (before === '' ? site.logs() : (site.logs().split(before).at(-1) ?? ''))
   try {
-    return await work()
+    const result = await work()
+    if (hiddenError?.test(logged()) === true) throw new Error('the application has hidden an error')
+    return result
   } catch (error) {
-    const logged = before === '' ? site.logs() : (site.logs().split(before).at(-1) ?? '')
-    const errors = new Set(logged.match(/^\S.*(error|exception|hint|detail).*/gim)?.map((line) => line.slice(0, 600)))
+    const errors = new Set(
+      logged()
+        .match(/^\S.*(error|exception|hint|detail).*/gim)
+        ?.map((line) => line.slice(0, 600)),
+    )
     throw new Error([messageOf(error).slice(-1_500), ...[...errors].slice(0, 20)].join('\n    '), { cause: error })
   }
 }

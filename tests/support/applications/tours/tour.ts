@@ -22,6 +22,8 @@ export interface Tour {
   /** Creates one tenant with its user and some content, on plain PostgreSQL. @returns the value of its tenant column */
   seed(visit: Visit): Promise<string>
   readonly steps: readonly Step[]
+  /** Matches the log line with which the application hides an error of the database from its user. The step then fails. */
+  readonly hiddenError?: RegExp
   /** The steps that may fail with the whole tables file, as `america: log in`. All others must work. */
   readonly failing: Readonly<Partial<Record<Situation, readonly string[]>>>
 }

@@ -216,7 +216,7 @@ export interface ListCrossingsRequest {
 }
 
 export interface ListCrossingsResponse {
-  /** The most time first. A statement has one entry for each region and outcome. */
+  /** Refusals first, and then the most time. A statement has one entry for each region and outcome. */
   statements: Crossing[];
   advice: SchemaAdvice[];
   /** Why the statements of some regions may be missing. */
