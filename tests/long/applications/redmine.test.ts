@@ -62,7 +62,11 @@ const api = <T>(visit: Visit, method: string, path: string, body?: unknown, logi
 /** The main part of a page, without its numbers, because most of them are ids and times. */
 function contentOf({ text }: { text: string }): string {
   found(/href="\/logout"/, text)
-  const content = found(/<div id="content">(.*)<div id="footer">/s, text)
+  // The notice of a step stays in the session if that step's page has failed, so the next page would show it.
+  const content = found(/<div id="content">(.*)<div id="footer">/s, text).replace(
+    /<div class="flash notice".*?<\/div>/s,
+    '',
+  )
   return textOf(content.replaceAll(/<a title="[\d/]+ [\d:]+ [AP]M".*?<\/a>/g, ''))
     .replaceAll(/(?<![\w.])\d+(?![\w.])/g, 'N')
     .replaceAll(/N:N [AP]M/g, '')
@@ -129,6 +133,7 @@ const steps: readonly Step[] = [
   page('overview', project),
   {
     name: 'create a version',
+    commitsFirst: true,
     async play(visit) {
       const version = { name: `${visit.tag} release` }
       await api(visit, 'POST', `${project(visit)}/versions`, { version })
@@ -138,6 +143,7 @@ const steps: readonly Step[] = [
   },
   {
     name: 'create an issue',
+    commitsFirst: true,
     async play(visit) {
       const created = await visit.browser.submit(`${project(visit)}/issues/new`, {
         'issue[subject]': `${visit.secret} ${visit.tag}`,

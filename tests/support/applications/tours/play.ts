@@ -136,7 +136,7 @@ async function enter(lab: TourLab, situation: Situation, seeded: readonly Seeded
   expect(crossed, 'a lock of a European row counts as a crossing').not.toEqual([])
 }
 
-/** The oracle follows behind. It skips the steps that have failed, so that both databases keep the same rows. */
+/** The oracle follows behind. It skips the steps that have failed without a commit, so that both databases keep the same rows. */
 async function playRound(lab: TourLab, tour: Tour, user: User, oracle: User, round: number): Promise<Outcome[]> {
   const [visit, oracleVisit] = [visitOf(user, round), visitOf(oracle, round)]
   const outcomes: Promise<Outcome>[] = []
@@ -153,7 +153,10 @@ async function playRound(lab: TourLab, tour: Tour, user: User, oracle: User, rou
     for (const statement of new Set(counted.crossings)) say(`${name} crosses: ${statement}`)
 
     const judge = async (): Promise<Outcome['result']> => {
-      if (answer === undefined) return 'fails'
+      if (answer === undefined) {
+        if (step.commitsFirst === true) await step.play(oracleVisit)
+        return 'fails'
+      }
       const expected = await step.play(oracleVisit).catch((error: unknown) => `an error: ${messageOf(error)}`)
       if (isDeepStrictEqual(answer.value, expected)) return 'works'
       say(`${name} is wrong: ${JSON.stringify(answer.value)}\n  plain PostgreSQL: ${JSON.stringify(expected)}`)

@@ -9,6 +9,7 @@ import type { Tables } from '@meridian/postgres'
 import { freeBasePort, tempDir, waitFor } from '@meridian/testkit'
 import pg from 'pg'
 import { parse } from 'yaml'
+import { COPY_LEASE } from '../../../../packages/postgres/src/stored/sql/copy-lease-sql.ts'
 import { meridianProcess } from '../../meridian-process.ts'
 import { up } from '../../running-lab.ts'
 
@@ -107,7 +108,10 @@ export class TourLab {
       })
       for (const entry of log.split(/\n(?!\t)/)) {
         const statement = /LOG: {2}(?:statement|execute [^:]*): (.*)/s.exec(entry)?.[1]
-        if (statement !== undefined && names.test(statement)) crossed.push(statement.replaceAll(/\s+/g, ' '))
+        // A probe has its queries in a parameter, as hex.
+        const isProbe = statement?.includes(COPY_LEASE.lookUpSql) === true
+        if (statement !== undefined && (isProbe || names.test(statement)))
+          crossed.push(statement.replaceAll(/\s+/g, ' '))
       }
     }
     return crossed

@@ -70,6 +70,8 @@ export interface Step {
   readonly name: string
   /** Whether the user only reads. The crossings of these steps are counted. */
   readonly isPage?: boolean
+  /** Whether it commits its write before the read that can fail. Plain PostgreSQL then gets the write too. */
+  readonly commitsFirst?: boolean
   /**
    * Throws if the step does not work. Otherwise the step is repeated on plain PostgreSQL, which must give an equal answer.
    *
