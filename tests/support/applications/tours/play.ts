@@ -136,7 +136,7 @@ async function enter(lab: TourLab, situation: Situation, seeded: readonly Seeded
   expect(crossed, 'a lock of a European row counts as a crossing').not.toEqual([])
 }
 
-/** The oracle follows behind. It skips the steps that have failed, so that both databases keep the same rows. */
+/** The oracle follows behind. It skips the steps that have failed without a commit, so that both databases keep the same rows. */
 async function playRound(lab: TourLab, tour: Tour, user: User, oracle: User, round: number): Promise<Outcome[]> {
   const [visit, oracleVisit] = [visitOf(user, round), visitOf(oracle, round)]
   const outcomes: Promise<Outcome>[] = []
@@ -144,7 +144,7 @@ async function playRound(lab: TourLab, tour: Tour, user: User, oracle: User, rou
     const name = `${user.tenant}: ${step.name}`
     let answer: { value: unknown } | undefined
     const play = (): Promise<void> =>
-      explained(user.site, () => step.play(visit)).then(
+      explained(user.site, () => step.play(visit), tour.hiddenError).then(
         (value) => void (answer = { value }),
         (error: unknown) => say(`${name} fails: ${messageOf(error)}`),
       )
@@ -153,7 +153,10 @@ async function playRound(lab: TourLab, tour: Tour, user: User, oracle: User, rou
     for (const statement of new Set(counted.crossings)) say(`${name} crosses: ${statement}`)
 
     const judge = async (): Promise<Outcome['result']> => {
-      if (answer === undefined) return 'fails'
+      if (answer === undefined) {
+        if (step.commitsFirst === true) await step.play(oracleVisit)
+        return 'fails'
+      }
       const expected = await step.play(oracleVisit).catch((error: unknown) => `an error: ${messageOf(error)}`)
       if (isDeepStrictEqual(answer.value, expected)) return 'works'
       say(`${name} is wrong: ${JSON.stringify(answer.value)}\n  plain PostgreSQL: ${JSON.stringify(expected)}`)
@@ -194,13 +197,19 @@ function visitOf({ tenant, site, browser, notes: seeded }: User, round: number, 
 }
 
 /** Adds the errors that the web server has logged meanwhile to a failure of the work. */
-async function explained<T>(site: Instance, work: () => Promise<T>): Promise<T> {
+async function explained<T>(site: Instance, work: () => Promise<T>, hiddenError?: RegExp): Promise<T> {
   const before = site.logs().slice(-500)
+  const logged = (): string => (before === '' ? site.logs() : (site.logs().split(before).at(-1) ?? ''))
   try {
-    return await work()
+    const result = await work()
+    if (hiddenError?.test(logged()) === true) throw new Error('the application has hidden an error')
+    return result
   } catch (error) {
-    const logged = before === '' ? site.logs() : (site.logs().split(before).at(-1) ?? '')
-    const errors = new Set(logged.match(/^\S.*(error|exception|hint|detail).*/gim)?.map((line) => line.slice(0, 600)))
+    const errors = new Set(
+      logged()
+        .match(/^\S.*(error|exception|hint|detail).*/gim)
+        ?.map((line) => line.slice(0, 600)),
+    )
     throw new Error([messageOf(error).slice(-1_500), ...[...errors].slice(0, 20)].join('\n    '), { cause: error })
   }
 }
