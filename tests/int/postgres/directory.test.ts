@@ -242,6 +242,7 @@ it('erases the directory rows everywhere, and again after a restore of the datab
   const { us, eu } = regions
   const others = (await directoryIn(us)).filter((row) => !row.includes('61'))
   await us.sql('insert into stars values (2, null, 61)')
+  expect(await tenant(`export shop/61 ${join(folder, 'starred')} --yes`)).toMatch(/Not exported: 1 global row of stars/)
   expect(await tenant('erase shop/61 --yes', [6])).toMatch(/1 global row of stars.*is NOT erased/s)
   await us.sql('delete from stars')
   await expect(tenant('erase shop/61 --yes', [0], [eu])).rejects.toThrow('Nothing was changed')

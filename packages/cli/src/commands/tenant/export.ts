@@ -1,5 +1,5 @@
 import { readInstallation } from '@meridian/postgres'
-import { awaitGlobalRows, exportTenant } from '@meridian/postgres/tenant-data'
+import { awaitGlobalRows, exportTenant, findGlobalReferences } from '@meridian/postgres/tenant-data'
 import { counted } from '@meridian/topology'
 import { confirm } from '../../input/confirm.ts'
 import { printable } from '../../print/printable.ts'
@@ -37,11 +37,18 @@ export function runExport(
         .catch(() => false))
     const manifest = await exportTenant(db, tenant, folder, (text) => terminal.progress(text))
     const rows = sum(manifest.tables.map((table) => table.rows))
+    // A database that was named with --from may be a backup of an earlier release, which does not list its foreign keys.
+    const globalReferences = live === undefined ? null : await findGlobalReferences([db], db, tenant)
     terminal.show(
-      () => ({ folder, rows, ...manifest }),
+      () => ({ folder, rows, ...manifest, globalReferences }),
       () => [
         printable(
           `Exported ${counted(rows, 'row')} of ${name} from ${counted(manifest.tables.length, 'table')} to ${folder}.`,
+        ),
+        ...(globalReferences ?? []).map((each) =>
+          printable(
+            `Not exported: ${counted(each.rows, 'global row')} of ${each.table} with a foreign key to its rows.`,
+          ),
         ),
       ],
     )
