@@ -21,6 +21,7 @@ it.each([
   `select from jobs, users ${LOCK}`,
   `select from jobs ${LOCK}; select from mails ${LOCK}`,
   'select from jobs where due for update',
+  'select from jobs where due offset 5 for update skip locked',
 ])('leaves %j alone', (sql) => {
   expect(withOwnedRows(sql, 'tenant')).toBeUndefined()
 })

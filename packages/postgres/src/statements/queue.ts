@@ -20,7 +20,9 @@ const FROM_ITEM = new RegExp(String.raw`^(?:${NAME}\.)?(${NAME})(?:\s+(?:as\s+)?
 const ONE_OWNER: Pin = { slots: [], type: 'text', isInserted: false }
 
 /** Returns the table of a SELECT that has no other in FROM, and skips its locked rows. */
-export function polledTableOf({ lockingClause = [], fromClause = [] }: SelectStmt): RangeVar | undefined {
+export function polledTableOf({ lockingClause = [], fromClause = [], limitOffset }: SelectStmt): RangeVar | undefined {
+  // OFFSET would apply at each owner, so some rows would never be returned, however often the worker polls.
+  if (limitOffset !== undefined) return undefined
   const [[lock], [from]] = [lockingClause, fromClause]
   if (lock === undefined || from === undefined || lockingClause.length > 1 || fromClause.length > 1) return undefined
   const skips = 'LockingClause' in lock && lock.LockingClause.waitPolicy === 'LockWaitSkip'
