@@ -84,11 +84,14 @@ export class Ledger {
 
   acknowledged(rows: readonly Row[], standby: NodeId | undefined): void {
     for (const row of rows) {
-      const { generation = 0, atMs = 0 } = this.commits.get(row) ?? {}
+      const { db, generation = 0, atMs = 0 } = this.commits.get(row) ?? {}
       const next = this.#beginnings.find(
         ({ node, assignment }) => node === standby && assignment.generation > generation && isIn(assignment, row),
       )
-      if (this.isIntact && next?.rows.has(row) === false)
+      // The row is not lost if its database has since taken the range back, and has kept its rows.
+      const copy = db?.disk.rows.has(row) ? db.copyOf(row) : undefined
+      const isBack = copy?.state === 'leading' && copy.position.generation > (next?.assignment.generation ?? Infinity)
+      if (this.isIntact && next?.rows.has(row) === false && !isBack)
         throw new Violation('synchronous', `${row} is acknowledged after ${standby} has taken over without it`)
       this.protectedRows.set(row, atMs)
     }
