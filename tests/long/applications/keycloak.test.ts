@@ -6,6 +6,7 @@ import { it } from 'vitest'
 import { cached } from '../../support/applications/obtain.ts'
 import { Browser, found } from '../../support/applications/tours/browser.ts'
 import { playInRegions, playOnPlainPostgres, TOUR_MS_MAX } from '../../support/applications/tours/play.ts'
+import { stepsOf } from '../../support/applications/tours/tour.ts'
 import type { Step, Tour, Visit } from '../../support/applications/tours/tour.ts'
 
 // Keycloak manages users and logins, with Hibernate. Each realm is a tenant.
@@ -299,7 +300,24 @@ const keycloak: Tour = {
   steps,
   // Keycloak answers a failed search for users with an empty list.
   hiddenError: /User storage provider \S+ failed during/,
-  failing: {},
+  failing: {
+    // Keycloak loads a realm together with the realm `master`, which us-east owns. No database has both any more.
+    'both restricted': [
+      'america: delete a tenant',
+      ...stepsOf(
+        'europe',
+        steps.map(({ name }) => name).filter((name) => !['clear the caches', 'create a tenant'].includes(name)),
+      ),
+    ],
+    'cut off': stepsOf('america', [
+      'job: export the realm',
+      'delete a user',
+      'delete a group',
+      'delete a client',
+      'create a tenant',
+      'delete a tenant',
+    ]),
+  },
 }
 
 it('Keycloak works on plain PostgreSQL', () => playOnPlainPostgres(keycloak), TOUR_MS_MAX)

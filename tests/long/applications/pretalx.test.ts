@@ -7,6 +7,7 @@ import { cached } from '../../support/applications/obtain.ts'
 import { Browser, found, textOf } from '../../support/applications/tours/browser.ts'
 import type { Answer } from '../../support/applications/tours/browser.ts'
 import { playInRegions, playOnPlainPostgres, TOUR_MS_MAX } from '../../support/applications/tours/play.ts'
+import { stepsOf } from '../../support/applications/tours/tour.ts'
 import type { Site, Step, Tour, Visit } from '../../support/applications/tours/tour.ts'
 
 // pretalx organizes conferences, and is written with Django. An organiser is a tenant, and has teams and events.
@@ -218,6 +219,19 @@ const steps: readonly Step[] = [
   },
 ]
 
+/** The job and the administrator's first page list the events of all tenants. */
+const OF_ALL_TENANTS = ['job: periodic tasks', 'create a tenant', 'delete a tenant']
+/** These check that a new code or name is unused in every region, or need the proposal that the first one submits. */
+const NEED_EUROPE = [
+  'sign up and submit a proposal',
+  'edit a proposal',
+  'comment on a proposal',
+  'accept and confirm a proposal',
+  'schedule a talk in a new room',
+  'invite a colleague, who signs up',
+  'create an event',
+]
+
 const pretalx: Tour = {
   name: 'pretalx',
   version: VERSION,
@@ -280,7 +294,10 @@ print("organiser", organiser.pk, "team", team.pk)`,
     return found(/organiser (\d+)/, created)
   },
   steps,
-  failing: {},
+  failing: {
+    'both restricted': [...stepsOf('america', OF_ALL_TENANTS), ...stepsOf('europe', OF_ALL_TENANTS)],
+    'cut off': stepsOf('america', [...OF_ALL_TENANTS, ...NEED_EUROPE]),
+  },
 }
 
 it('pretalx works on plain PostgreSQL', () => playOnPlainPostgres(pretalx), TOUR_MS_MAX)

@@ -4,6 +4,7 @@ import { it } from 'vitest'
 import { fromDebian, rubyEnvOf } from '../../support/applications/obtain.ts'
 import { Browser, found, textOf } from '../../support/applications/tours/browser.ts'
 import { playInRegions, playOnPlainPostgres, TOUR_MS_MAX } from '../../support/applications/tours/play.ts'
+import { stepsOf } from '../../support/applications/tours/tour.ts'
 import type { Step, Tour, Visit } from '../../support/applications/tours/tour.ts'
 
 // Redmine tracks issues, with Rails. Each project is a tenant.
@@ -316,7 +317,21 @@ const redmine: Tour = {
     return String(id)
   },
   steps,
-  failing: {},
+  // Most of these search the time entries or saved queries of all projects, or need the issue of an earlier step.
+  failing: {
+    'cut off': stepsOf('america', [
+      'create a version',
+      'create an issue',
+      'create a subtask',
+      'log time',
+      'issues',
+      'an issue',
+      'spent time',
+      'delete an issue',
+      'job: fetch the commits of all projects',
+      'delete a tenant',
+    ]),
+  },
 }
 
 it('Redmine works on plain PostgreSQL', () => playOnPlainPostgres(redmine), TOUR_MS_MAX)

@@ -28,7 +28,8 @@ const NO_ROWS = implement(TenantRowsServiceDefinition, {
   findLocalData: () => Promise.resolve({ found: [] }),
   countGlobalReferences: () => Promise.resolve({ counts: [] }),
   measureDisk: () => Promise.resolve({ reason: 'it has no disk' }),
-  describeTables: () => Promise.resolve({ keyspace: '', tables: undefined, unlisted: [], breaches: [], forced: [] }),
+  describeTables: () =>
+    Promise.resolve({ keyspace: '', tables: undefined, unlisted: [], breaches: [], forced: [], polymorphic: [] }),
   listClaimedIndexes: () => Promise.resolve({ indexes: [], claimed: [] }),
   countMixedWrites: () => Promise.resolve({ counts: [], nextPageToken: '' }),
 })

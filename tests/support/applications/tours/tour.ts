@@ -35,6 +35,9 @@ export type Situation = (typeof SITUATIONS)[number]
 export const TENANTS = ['america', 'europe'] as const
 export type Tenant = (typeof TENANTS)[number]
 
+/** Names some steps of one tenant, for `Tour.failing`. */
+export const stepsOf = (tenant: Tenant, names: readonly string[]): string[] => names.map((name) => `${tenant}: ${name}`)
+
 /** Where one instance of the application runs. */
 export interface Place {
   /** Of its database or proxy, with the password. */
