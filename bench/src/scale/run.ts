@@ -26,6 +26,7 @@ const SHARDS_MAX = 2_000_000
 const SHARE_MAX = 0.37
 const STEP_MS_MAX = 600_000
 const LOOK_EVERY_MS = 250
+const PROGRESS_EVERY_MS = 10_000
 /** How long half of the nodes are cut off before their storm, ms: two leases. */
 const CUT_MS = 12_000
 const ROUTES_AT_ONCE = 5000
@@ -108,7 +109,17 @@ async function* steps(
   }
   const counted = async (name: 'unserved' | 'lapses' | 'expired'): Promise<number> =>
     sum(await fleet.ask('counts'), (each) => each[name])
-  const served = () => until('shards and a lease on every node', async () => (await counted('unserved')) === 0)
+  const served = (): Promise<void> => {
+    let toldMs = performance.now()
+    return until('shards and a lease on every node', async () => {
+      const unserved = await counted('unserved')
+      if (performance.now() - toldMs > PROGRESS_EVERY_MS) {
+        process.stderr.write(`  ${unserved} nodes lack their shards or a lease\n`)
+        toldMs = performance.now()
+      }
+      return unserved === 0
+    })
+  }
 
   async function step(name: string, work: () => Promise<unknown>): Promise<ScaleLine> {
     // What came before, such as the start of a probe, is not a part of the step.

@@ -11,8 +11,7 @@ import type { NodeRecord, ShardId } from '@meridian/topology'
 
 /** Time limit for one answer of a node, ms. The caller has a shorter one. */
 const ASKED_MS_MAX = 5000
-/** After this time, ms, a server asks the node itself. The callers wait twice as long. */
-const PASSED_MS_MAX = 1000
+const NO_ANSWER: AskNodeResponse = { load: undefined, positions: undefined }
 
 type Question = Partial<Omit<AskNodeRequest, 'nodeId'>>
 
@@ -31,7 +30,10 @@ export interface QuestionParts {
   readonly questions: NodeQuestions
 }
 
-/** The questions that are repeated for all nodes. If the server that should ask a node brings no answer, this one asks. */
+/**
+ * The questions that are repeated for all nodes. This server asks in the place of another that is down or too old, but not of one
+ * whose answer is late: a slow node would then have to make a handshake with every server, and become slower still.
+ */
 export class NodeQuestions {
   readonly #options: NodeQuestionsOptions
   readonly #byAddress = new WeakMap<readonly NodeRecord[], ReadonlyMap<string, NodeRecord>>()
@@ -57,12 +59,15 @@ export class NodeQuestions {
     return present((await this.#ask(address, node, question, signal)).positions).positions
   }
 
-  /** For another server. @throws MeridianError NODE_UNKNOWN, or as the call to the node does */
+  /** For another server. The answer is empty if the node gives none. @throws MeridianError NODE_UNKNOWN */
   async answer(request: AskNodeRequest, signal: AbortSignal): Promise<AskNodeResponse> {
     const node = this.#options.view.nodes.get(nodeId(request.nodeId))?.node
     if (node === undefined)
       throw new MeridianError('NODE_UNKNOWN', `Node ${request.nodeId} is not registered in this region.`)
-    return await this.#askDirectly(node.address, request, signal)
+    return await this.#askDirectly(node.address, request, signal).catch((error: unknown) => {
+      if (!isMeridianError(error)) throw error
+      return NO_ANSWER
+    })
   }
 
   #nodeAt(address: string): NodeRecord | undefined {
@@ -82,10 +87,10 @@ export class NodeQuestions {
       if (node !== undefined && asker !== own) {
         const request = { load: undefined, positions: undefined, ...question, nodeId: node.nodeId }
         const client = clientOf(NodeQuestionServiceDefinition, pool.channel(asker))
-        return await client.askNode(request, { timeoutMs: PASSED_MS_MAX, signal })
+        return await client.askNode(request, { timeoutMs: ASKED_MS_MAX, signal })
       }
     } catch (error) {
-      if (signal.aborted || !isMeridianError(error)) throw error
+      if (signal.aborted || !isMeridianError(error) || error.code === 'OUTCOME_UNKNOWN') throw error
     }
     return await this.#askDirectly(address, question, signal)
   }
@@ -107,6 +112,6 @@ export class NodeQuestions {
 }
 
 function present<T>(answer: T | undefined): T {
-  if (answer === undefined) throw new MeridianError('INTERNAL', 'another server has passed on no answer of the node')
+  if (answer === undefined) throw new MeridianError('UNAVAILABLE', 'the node has not answered the server that asked it')
   return answer
 }

@@ -237,3 +237,24 @@ describe('the places of a range', () => {
     expect(placesOf({ ...of, generation: generation(5) })).toBeUndefined()
   })
 })
+
+it.each([
+  ['fit into one round', 4, 3],
+  ['need several rounds', 8, 1],
+])('100 nodes whose ranges %s (%i ranges) are asked %i times within 11 s', async (_, count, rounds) => {
+  const ranges = Array.from({ length: count }, (_each, at) => rangeSample(at + 1, { standbys: [] }))
+  const { heard, clock, questions } = loads(ranges, (of) => ({
+    generation: of.generation,
+    shards: Array.from({ length: 512 }, (_each, at) => ({
+      shardId: shardId(of.rangeId, at),
+      leader: `us-${at % 100}`,
+      standbys: new Map(),
+    })),
+  }))
+  const stop = new AbortController()
+  const running = heard.run(stop.signal)
+  for (let second = 0; second < 11; second += 1) await clock.advance(1000)
+  expect(questions).toHaveLength(100 * rounds)
+  stop.abort()
+  await running
+})

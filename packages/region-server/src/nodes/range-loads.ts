@@ -15,6 +15,11 @@ import type { Freshness } from './standby-lag.ts'
 /** Pause between two rounds, ms. */
 const ROUND_EVERY_MS = 5000
 /**
+ * The pause for each node that a round has asked, ms, if the ranges need several rounds and nothing is urgent. Each such round asks
+ * other nodes, so each question may need a handshake.
+ */
+const NODE_MS = 200
+/**
  * Most shards that one round asks about, for any size of the fleet, and as many again of copies that are not finished. The next
  * round continues after them.
  */
@@ -107,6 +112,7 @@ export class RangeLoads {
   #unfinishedCursor: RangeId | undefined
   /** The owners of the ranges of named pools that the previous round left out. */
   #unasked: ReadonlySet<RegionId> = new Set()
+  #pauseMs = ROUND_EVERY_MS
 
   constructor(options: RangeLoadsOptions) {
     this.#options = options
@@ -158,9 +164,11 @@ export class RangeLoads {
     while (!signal.aborted) {
       await this.round(signal)
       const stepMs = this.#unasked.size > 0 ? LATE_EVERY_MS : ROUND_EVERY_MS
-      for (let leftMs = ROUND_EVERY_MS; leftMs > 0; leftMs -= stepMs) {
+      for (let pausedMs = stepMs; ; pausedMs += stepMs) {
         await clock.sleep(stepMs, signal).catch(() => {})
-        if (lateRegions?.().some((region) => this.#unasked.has(region))) break
+        const late = lateRegions?.() ?? []
+        if (late.some((region) => this.#unasked.has(region))) break
+        if (pausedMs >= (late.length > 0 ? ROUND_EVERY_MS : this.#pauseMs)) break
       }
     }
   }
@@ -187,6 +195,8 @@ export class RangeLoads {
     )
     this.#unasked = new Set(rest.map(({ owner }) => owner)).difference(late)
     const chosen = new Map([...next, ...urgent, ...(await placesWithin(due, places, POOLED_SHARDS_MAX))])
+    const isCalm = next.size < open.length && unfinished.length === 0 && open.every(({ pool }) => pool === undefined)
+    this.#pauseMs = Math.max(ROUND_EVERY_MS, isCalm ? NODE_MS * asked([...next.values()]).size : 0)
     const askedWallMs = wallMs?.()
     const heard = await this.#hear([...chosen.values()], signal)
     if (signal.aborted) return
