@@ -21,3 +21,27 @@ it('a node is slow only beside the nodes that the same server asks', async () =>
   for (let round = 0; round < 3; round += 1) await survey.measure(new Map(), new AbortController().signal)
   expect([...survey.slow.keys()]).toEqual(['a1'])
 })
+
+it.each([
+  [128, 40],
+  [132, 3040],
+])('with %i nodes, answers that took 300 ms are followed by a pause of %i ms', async (count, pauseMs) => {
+  const nodes = Array.from({ length: count }, (_, at) => ({ nodeId: `n${at}`, status: 'up' }) as NodeRecord)
+  const pauses = new Set<number>()
+  let nowMs = 0
+  const sleep = (ms: number, signal?: AbortSignal): Promise<void> =>
+    ms === 2000 ? systemClock.sleep(600_000, signal) : Promise.resolve(void pauses.add(ms))
+  const survey = new LoadSurvey({
+    view: { nodeRecords: () => nodes, locate: () => undefined },
+    ask: () => {
+      // Four nodes are asked at once.
+      nowMs += 75
+      return Promise.resolve({ shards: [], cpuMs: 0, syncMs: 1 })
+    },
+    isNotable: () => false,
+    clock: { nowMs: () => nowMs, sleep } as Clock,
+    log: silentLogger,
+  })
+  await survey.measure(new Map(), new AbortController().signal)
+  expect([...pauses]).toEqual([pauseMs])
+})

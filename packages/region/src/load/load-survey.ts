@@ -3,6 +3,7 @@ import type { Clock, Logger } from '@meridian/loop'
 import type { GetLoadResponse } from '@meridian/protocol'
 import { leaderAt, nodeCan } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
+import { isLargeRegion } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
 import { LoadTable } from './load-table.ts'
 import { loadAfter, sum } from './shard-load.ts'
@@ -45,6 +46,11 @@ const NODES_AT_ONCE = 4
 /** Pause per node and per shard, ms. A large region is measured less often, and costs the controller no more CPU time. */
 const NODE_MS = 10
 const SHARD_MS = 0.2
+/**
+ * A large region also pauses this many times as long as the answers took. They are slow if they need a handshake, or if a server is
+ * busy. After a partition, the survey would otherwise compete with the renewals of the nodes that return.
+ */
+const PAUSE_PER_ANSWER = 10
 
 /** Measures the load of the shards and nodes of a region, outside of consensus. No safety depends on the figures. */
 export class LoadSurvey {
@@ -96,8 +102,10 @@ export class LoadSurvey {
       }
     }
     for (let at = 0; at < up.length; at += NODES_AT_ONCE) {
+      const askedMs = clock.nowMs()
       const shards = await Promise.all(up.slice(at, at + NODES_AT_ONCE).map(hear))
-      await clock.sleep(NODE_MS * shards.length + SHARD_MS * sum(shards), signal)
+      const yieldMs = isLargeRegion(up.length) ? PAUSE_PER_ANSWER * (clock.nowMs() - askedMs) : 0
+      await clock.sleep(NODE_MS * shards.length + SHARD_MS * sum(shards) + yieldMs, signal)
     }
     // A shard may be missing once, while its leader changes.
     this.#shards.forgetBefore(this.#beganMs)
