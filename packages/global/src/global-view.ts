@@ -237,7 +237,7 @@ export class GlobalView implements Disposable {
   }
 
   /** @internal */
-  get payloads(): Pick<PayloadView, 'stored' | 'isCurrent' | 'subscribe'> {
+  get payloads(): Pick<PayloadView, 'stored' | 'isCurrent' | 'missing' | 'subscribe'> {
     return this.#payloads
   }
 

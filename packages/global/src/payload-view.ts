@@ -57,6 +57,11 @@ export class PayloadView {
     return !this.#late().some(({ key }) => key.startsWith(prefix))
   }
 
+  /** The key of a record under the prefix of which no version has arrived. A list of the values would leave that record out. */
+  missing(prefix: string): string | undefined {
+    return this.#stored.keys().find((key) => key.startsWith(prefix) && !this.#resolved.has(key))
+  }
+
   /** Calls `listener` with the keys whose values have arrived after their digests. It must not throw. */
   subscribe(listener: (keys: readonly string[]) => void): () => void {
     this.#listeners.add(listener)

@@ -26,6 +26,7 @@ import { ageOf, checkedSchedule } from './backup-schedule.ts'
 import { nextBackupWallMs } from './backup-scheduler.ts'
 import type { RunBackupTask } from './backup-storage.ts'
 import { askedBy, checkJobsVersion } from './job-request.ts'
+import { checkNoneMissing } from '../payloads/payloads.ts'
 import { badField } from '../request-fields.ts'
 
 const PLACES_MAX = 16
@@ -48,9 +49,10 @@ export function backupJobHandlers(
   parts: () => BackupJobParts,
 ): Omit<HandlersOf<typeof JobServiceDefinition>, 'restartRegion' | 'endForRestart'> {
   return {
-    listBackupPlaces: () => {
+    listBackupPlaces: async () => {
       const server = parts()
-      return Promise.resolve({ places: backupPlacesOf(server.globalView).map((place) => toWirePlace(server, place)) })
+      checkNoneMissing(server.globalView, BACKUP_PLACE_PREFIX)
+      return { places: backupPlacesOf(server.globalView).map((place) => toWirePlace(server, place)) }
     },
 
     setBackupPlace: async (request, { signal }) => {

@@ -93,9 +93,11 @@ export class Payloads {
     if (earlier !== undefined) return earlier.isKept
     const [request, call] = [{ value: Buffer.from(value) }, { timeoutMs: callMs(value.length), signal }]
     const copies = this.#others().map((region) => this.#ask(region, (client) => client.putPayload(request, call)))
-    const stored = await Promise.allSettled([this.keep(value, signal), copies.length > 0 && Promise.any(copies)])
+    // This region comes second. Otherwise each attempt during a long outage would add the value to the history of its etcd.
+    const elsewhere = copies.length > 0 ? Promise.any(copies) : Promise.resolve()
+    const [stored] = await Promise.allSettled([elsewhere.then(() => this.keep(value, signal))])
     signal.throwIfAborted()
-    const isKept = stored.every(({ status }) => status === 'fulfilled')
+    const isKept = stored.status === 'fulfilled'
     this.#sent.set(digest, { atMs: clock.nowMs(), isKept })
     return isKept
   }
@@ -172,4 +174,13 @@ export class Payloads {
 }
 
 export const valueUnavailable = (key: string): MeridianError =>
-  new MeridianError('UNAVAILABLE', `no region that answers has the value of ${key}; see: meridian region list`)
+  new MeridianError(
+    'UNAVAILABLE',
+    `this region lacks the value of ${key}, and no other has sent it yet. Try again; see: meridian region list`,
+  )
+
+/** For a list of the records under the prefixes, which must leave none out. @throws MeridianError UNAVAILABLE */
+export function checkNoneMissing({ payloads }: Pick<GlobalView, 'payloads'>, ...prefixes: readonly string[]): void {
+  const [key] = prefixes.flatMap((prefix) => payloads.missing(prefix) ?? [])
+  if (key !== undefined) throw valueUnavailable(key)
+}

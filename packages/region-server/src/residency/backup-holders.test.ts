@@ -12,13 +12,13 @@ function region(...places) {
   const runBackupTask = (task) => new Promise((resolve, reject) => tasks.push({ task, resolve, reject }))
   const sources = {
     region: 'us',
-    globalView: { backupPlaces: new Map(places) },
+    globalView: { backupPlaces: new Map(places), payloads: { isCurrent: () => true } },
     runBackupTask,
     clock: new ManualClock(),
   }
   const ask = () => findCopies('us', backupHolders(sources, 4000), [spanOf(ALL)])
   const task = (at) => waitFor('the task', () => tasks[at], { everyMs: 1 })
-  return { clock: sources.clock, tasks, task, ask }
+  return { clock: sources.clock, view: sources.globalView, tasks, task, ask }
 }
 
 it('a slow reading is not known at first, serves the next reports, and is then made again', async () => {
@@ -34,6 +34,12 @@ it('a slow reading is not known at first, serves the next reports, and is then m
   const later = ask()
   ;(await task(1)).resolve({ ranges: [], incomplete: [] })
   expect(await later).toEqual({ copies: [], unasked: [] })
+})
+
+it('a place whose record has not reached the region leaves the answer open', async () => {
+  const { view, ask } = region()
+  view.payloads.isCurrent = () => false
+  expect(await ask()).toMatchObject({ unasked: [{ region: 'us', name: 'backup places' }] })
 })
 
 it('places take turns; an error and an incomplete backup leave the answer open', async () => {

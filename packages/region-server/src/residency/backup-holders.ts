@@ -1,3 +1,4 @@
+import { BACKUP_PLACE_PREFIX } from '@meridian/global'
 import type { BackupPlaceRecord, GlobalView } from '@meridian/global'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
@@ -9,7 +10,7 @@ import type { Holder } from './find-copies.ts'
 
 export interface BackupSources {
   readonly region: RegionId
-  readonly globalView: Pick<GlobalView, 'backupPlaces'>
+  readonly globalView: Pick<GlobalView, 'backupPlaces' | 'payloads'>
   readonly runBackupTask: RunBackupTask
   readonly clock: Clock
 }
@@ -25,12 +26,19 @@ const READ_MS_MAX = 300_000
 const USABLE_MS = 60_000
 const NO_KEYS = { keyspace: '', start: Buffer.of(), end: Buffer.of() }
 
+/** Stands for the places whose records have not arrived. Any of them may be in this region. */
+const UNKNOWN_PLACES: Holder = {
+  name: 'backup places',
+  ask: () => Promise.reject(new Error('this region has not received the latest records of all places; ask again')),
+}
+
 /** Each backup of the servers changes the record of its place, and so ends the use of a reading. */
 const readings = new WeakMap<BackupPlaceRecord, Reading>()
 
 /** The backup places of this region. @param waitMs how long each waits for its reading */
 export function backupHolders(sources: BackupSources, waitMs: number): Holder[] {
   const { region, globalView, clock } = sources
+  if (!globalView.payloads.isCurrent(BACKUP_PLACE_PREFIX)) return [UNKNOWN_PLACES]
   const places = [...globalView.backupPlaces.values()].filter((place) => place.region === region)
   let earlier: Promise<unknown> = Promise.resolve()
   return places.map((place) => {

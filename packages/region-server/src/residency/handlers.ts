@@ -19,7 +19,7 @@ import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
 export interface ReportParts {
   readonly region: RegionId
-  readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'backupPlaces'>
+  readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'backupPlaces' | 'payloads'>
   readonly regionView: Pick<RegionView, 'nodeRecords'>
   readonly ownership: Pick<OwnershipService, 'catchUp'>
   readonly pool: Pick<ChannelPool, 'channel'>

@@ -29,8 +29,7 @@ export const isSealed = (key: string): boolean => key.startsWith(HASHED, key.las
  * Hides the tenant of an erasure from whoever lacks the secret. The key is a keyed hash, because a plain hash of an id can be
  * reversed by trying all ids.
  *
- * The value is encrypted, not dropped: a restored database must record every erasure by its tenant, also one of which it has no rows.
- * Otherwise a later `postgres rejoin` would erase a new tenant that has got the same id.
+ * The value is encrypted, not dropped, because `postgres rejoin` needs the names: see docs/internals/records.md.
  */
 export class ErasureSeal {
   readonly #hashKey: Buffer

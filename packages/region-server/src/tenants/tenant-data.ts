@@ -71,12 +71,12 @@ export function tenantDataHandlers(parts: () => ServerParts): HandlersOf<typeof 
     listErasures: async ({ keyspace, pageToken }, { signal }) => {
       const { globalStore } = parts()
       const { records } = await globalStore.list(erasuresPrefix(keyspace), { signal })
-      const page = (await openedErasures(globalStore, records, signal))
-        .filter(({ key }) => key > pageToken)
-        .slice(0, PAGE_SIZE)
+      const opened = await openedErasures(globalStore, records, signal)
+      const page = opened.filter(({ key }) => key > pageToken).slice(0, PAGE_SIZE)
       return {
         erasures: page.map(({ value }) => erasureCodec.decode(value)),
         nextPageToken: page[PAGE_SIZE - 1]?.key ?? '',
+        unreadable: records.length - opened.length,
       }
     },
 

@@ -4,9 +4,10 @@ import type { GlobalView } from '@meridian/global'
 import type { WebhookServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Operation, Store } from '@meridian/store'
-import { MeridianError, operationId, WEBHOOKS_VERSION } from '@meridian/topology'
+import { MeridianError, operationId, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX, WEBHOOKS_VERSION } from '@meridian/topology'
 import { checkedTypes } from '../events/event-types.ts'
 import { toWireEvent } from '../events/wire-event.ts'
+import { checkNoneMissing } from '../payloads/payloads.ts'
 import { badField } from '../request-fields.ts'
 import { sendEvent } from './send-event.ts'
 import type { PostWebhook, SendMeans } from './send-event.ts'
@@ -35,7 +36,11 @@ export interface WebhookParts extends WebhookSights, Omit<SendMeans, 'post'> {
 
 export function webhookHandlers(parts: () => WebhookParts): HandlersOf<typeof WebhookServiceDefinition> {
   return {
-    listWebhooks: () => Promise.resolve({ webhooks: listWebhooks(parts()) }),
+    listWebhooks: async () => {
+      const server = parts()
+      checkNoneMissing(server.globalView, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX)
+      return { webhooks: listWebhooks(server) }
+    },
 
     setWebhook: async (request, { signal }) => {
       const server = parts()

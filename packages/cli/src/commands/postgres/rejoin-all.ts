@@ -53,7 +53,10 @@ export async function rejoinAll(
   if (!hasChosenCopies) await restoreSchema(true)
   const erasures = hasChosenCopies
     ? []
-    : await repeatErasures(client, keyspace, [...databases.values()], { dryRun: true })
+    : await repeatErasures(client, keyspace, [...databases.values()], {
+        dryRun: true,
+        warn: (text) => terminal.note(text),
+      })
   const report = { keyspace, dryRun, isRepeated: hasChosenCopies, parts, schemaVersion, logins, erasures }
   const lines = hasChosenCopies
     ? ['An earlier run has chosen the newest copies.']

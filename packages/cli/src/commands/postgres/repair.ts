@@ -56,7 +56,7 @@ export function runRejoin(context: CommandContext, named: readonly string[], opt
             client,
             keyspace,
             some.map(({ db }) => db),
-            { dryRun: isDryRun },
+            isDryRun ? { dryRun: true, warn: (text) => context.terminal.note(text) } : {},
           ),
         ),
       )

@@ -2,8 +2,15 @@ import type { MeridianClient } from '@meridian/client'
 import type { Database } from '@meridian/postgres'
 import { readErasures, repeatDirectoryErasures, repeatErasuresIn } from '@meridian/postgres/tenant-data'
 import { TenantDataServiceDefinition } from '@meridian/protocol'
+import { counted } from '@meridian/topology'
 
 const CALL = { timeoutMs: 30_000 }
+
+interface RepeatOptions {
+  readonly dryRun?: boolean
+  /** Gets a warning if the cluster can no longer read a part of its list. */
+  readonly warn?: (text: string) => void
+}
 
 /**
  * Erases tenants again in databases that were restored from before their erasure. The cluster and the databases each keep a
@@ -16,7 +23,7 @@ export async function repeatErasures(
   client: Pick<MeridianClient, 'calls'> | undefined,
   keyspace: string,
   databases: readonly Database[],
-  { dryRun = false }: { readonly dryRun?: boolean },
+  { dryRun = false, warn }: RepeatOptions,
 ): Promise<{ tenant: string; rows: number }[]> {
   const service = client?.calls.of(TenantDataServiceDefinition, CALL)
   const recorded = new Map<string, number>()
@@ -24,6 +31,11 @@ export async function repeatErasures(
   do {
     const page = await service?.listErasures({ keyspace, pageToken })
     for (const { tenant, erasedMs } of page?.erasures ?? []) recorded.set(tenant, erasedMs)
+    if (pageToken === '' && page !== undefined && page.unreadable > 0)
+      warn?.(
+        `warning: the cluster has lost the key to ${counted(page.unreadable, 'erasure')} of ${keyspace}. Those that none of these ` +
+          `databases has recorded are not repeated. Find "erased ${keyspace}" in meridian audit log, and erase those tenants again`,
+      )
     pageToken = page?.nextPageToken ?? ''
   } while (pageToken !== '')
 

@@ -66,6 +66,8 @@ export interface ListErasuresResponse {
   erasures: Erasure[];
   /** Empty: this is the last page. */
   nextPageToken: string;
+  /** How many erasures of the keyspace are on no page, because every region has lost the key of their encryption. */
+  unreadable: number;
 }
 
 export interface RestoreErasuresRequest {
@@ -610,7 +612,7 @@ export const ListErasuresRequest: MessageFns<ListErasuresRequest> = {
 };
 
 function createBaseListErasuresResponse(): ListErasuresResponse {
-  return { erasures: [], nextPageToken: "" };
+  return { erasures: [], nextPageToken: "", unreadable: 0 };
 }
 
 export const ListErasuresResponse: MessageFns<ListErasuresResponse> = {
@@ -620,6 +622,9 @@ export const ListErasuresResponse: MessageFns<ListErasuresResponse> = {
     }
     if (message.nextPageToken !== "") {
       writer.uint32(18).string(message.nextPageToken);
+    }
+    if (message.unreadable !== 0) {
+      writer.uint32(24).uint32(message.unreadable);
     }
     return writer;
   },
@@ -651,6 +656,14 @@ export const ListErasuresResponse: MessageFns<ListErasuresResponse> = {
             }
 
             message.nextPageToken = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.unreadable = reader.uint32();
             continue;
           }
         }
