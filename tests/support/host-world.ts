@@ -129,6 +129,11 @@ export class HostWorld implements AsyncDisposable {
     return command
   }
 
+  /** All keys and values of the global tier, as a voter has them. */
+  globalRecords(): Promise<string> {
+    return this.#etcdctl(this.regions, 'get', '--prefix', '/')
+  }
+
   async #memberId({ id }: HostRegion): Promise<string> {
     const others = this.regions.filter((other) => other.id !== id)
     const lines = (await this.#etcdctl(others, 'member', 'list')).split('\n').map((line) => line.split(', '))

@@ -7,8 +7,10 @@ import { createBrotliDecompress } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { startWorld } from '../../packages/lab/src/index.ts'
 import { worldDefaults } from '../../packages/server/src/world.ts'
+import { RELEASE } from '../../packages/topology/src/index.ts'
 import { meridian } from '../../tests/support/meridian.ts'
 import { MAIN } from '../../tests/support/program.ts'
+import { startReceiver } from '../../tests/support/webhook-receiver.ts'
 import { tempDir } from '../../packages/testkit/src/index.ts'
 import { commandFields, missingFields, routeFields } from './json-fields.ts'
 import { pinnedNode } from './pinned-node.ts'
@@ -17,9 +19,16 @@ import { BASE_PORT, SAMPLE } from './sample-data.ts'
 import type { Run } from './sample-data.ts'
 import { readSnapshot, STORED } from './snapshots.ts'
 
-const NEWEST = 6
+/** The formats of the releases so far. That of this source is among them only once a release has recorded it. */
+const FORMATS = readdirSync(STORED)
+  .map((name) => Number(/\d+/.exec(name)?.[0]))
+  .toSorted((a, b) => a - b)
+const NEWEST = FORMATS.at(-1)
+const FIRST_WITH_BACKUP = 3
 /** Its events are in the global tier, and move when it is finalized. */
 const GLOBAL_EVENTS = 4
+/** The secrets of its webhooks are in the global tier, and move when it is finalized. */
+const GLOBAL_SECRETS = 6
 const SLOW = { timeout: 400_000 }
 
 /** Starts the stored cluster with this source, and with the topology file of the release that wrote it. */
@@ -52,7 +61,7 @@ async function expectSample(run: Run) {
   expect(await run('range', 'list', 'shop')).toMatchObject({ ranges: SAMPLE.ranges })
 }
 
-it.each([1, 2])(
+it.each(FORMATS.filter((format) => format < FIRST_WITH_BACKUP))(
   'a cluster of format %i opens whole, takes writes, and can be finalized, on the oldest Node',
   SLOW,
   async (format) => {
@@ -66,7 +75,9 @@ it.each([1, 2])(
   },
 )
 
-it.each([3, GLOBAL_EVENTS, 5, NEWEST])('a cluster and a backup of format %i open whole', SLOW, async (format) => {
+const WITH_BACKUP = FORMATS.filter((format) => format >= FIRST_WITH_BACKUP)
+
+it.each(WITH_BACKUP)('a cluster and a backup of format %i open whole', SLOW, async (format) => {
   await using cluster = await openStored(format)
   const { run, folder, data } = cluster
   await expectSample(run)
@@ -84,9 +95,16 @@ it.each([3, GLOBAL_EVENTS, 5, NEWEST])('a cluster and a backup of format %i open
     await run('upgrade', 'finalize')
   }
 
+  using receiver = await startReceiver()
+  if (format === GLOBAL_SECRETS) {
+    await run('webhooks', 'set', 'pager', receiver.url)
+    expect(await run('upgrade', 'finalize')).toMatchObject({ before: format, after: RELEASE.format })
+  }
+
   await run('put', 'shop/later', 'not in the backup')
   const [backup = ''] = readdirSync(join(folder, 'backup'))
   await run('backup', 'restore', join(folder, 'backup', backup), '--yes')
   await expectSample(run)
   expect((await events()).slice(0, earlier.length)).toEqual(earlier)
+  if (format === GLOBAL_SECRETS) expect(await run('webhooks', 'test', 'pager')).toMatchObject({ delivered: true })
 })

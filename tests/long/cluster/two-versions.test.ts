@@ -4,14 +4,19 @@ import { claimsOn, eventsOf, judge, mergeHistories } from '@meridian/chaos'
 import type { HistoryEvent, JudgedClaim } from '@meridian/chaos'
 import { HostRegion } from '@meridian/chaos/drills'
 import type { HostClient, Program } from '@meridian/chaos/drills'
+import { connect } from '@meridian/client'
 import { loadProcessConfig } from '@meridian/deploy'
+import { TenantDataServiceDefinition } from '@meridian/protocol'
 import { freeBasePort, freePort, tempDir, thisMachine, waitFor } from '@meridian/testkit'
 import { RELEASE } from '@meridian/topology'
+import { Webhook } from 'standardwebhooks'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { pinnedNode } from '../../../tools/released/pinned-node.ts'
 import { HOST_NAMES, HostWorld, KEYSPACE, PREFIXES } from '../../support/host-world.ts'
 import { previousRelease, whyNoPreviousRelease } from '../../support/previous-release.ts'
 import { sourceMainOf, THIS_SOURCE } from '../../support/program.ts'
+import { startReceiver } from '../../support/webhook-receiver.ts'
+import type { WebhookReceiver } from '../../support/webhook-receiver.ts'
 
 // Runs the previous release and this source in one world, under writes, with the commands of docs/operating/upgrade.md.
 
@@ -25,6 +30,9 @@ const NEW: Program = {
   env: { NODE_OPTIONS: `--import=${new URL('../../support/next-format.ts', import.meta.url).href}` },
 }
 const [EAST, WEST, ASIA] = ['us-east', 'eu-west', 'ap-southeast'] as const
+/** Nothing backs up to it, so it need not exist. */
+const BUCKET = 's3://old-bucket/meridian'
+const ERASURE = { keyspace: KEYSPACE, tenant: 'erased-corporation', erasedMs: 5 }
 
 const missing = await whyNoPreviousRelease()
 const opened = new AsyncDisposableStack()
@@ -32,6 +40,8 @@ const writers = new Map<string, HostClient>()
 let OLD: Program
 let world: HostWorld
 let observer: HostClient
+let receiver: WebhookReceiver
+let secret: string
 
 describe.skipIf(missing !== '')(`two versions side by side${missing}`, { timeout: TEST_MS_MAX }, () => {
   beforeAll(async () => {
@@ -56,6 +66,14 @@ describe.skipIf(missing !== '')(`two versions side by side${missing}`, { timeout
 
   afterAll(async () => {
     await opened.disposeAsync()
+  })
+
+  it('the previous release stores a webhook, a backup place and an erased tenant', async () => {
+    const east = world.region(EAST)
+    receiver = opened.use(await startReceiver())
+    secret = JSON.parse((await told(east, '--json', 'webhooks', 'set', 'pager', receiver.url)).out).secret
+    await told(east, 'backup', 'place', 'set', 'main', BUCKET, '--in', WEST)
+    await withTenants(east, (tenants) => tenants.restoreErasures({ erasures: [ERASURE] }))
   })
 
   it('a region is upgraded as the guide says, while other regions run the previous release', async () => {
@@ -130,6 +148,24 @@ describe.skipIf(missing !== '')(`two versions side by side${missing}`, { timeout
     }
   })
 
+  it('the global tier no longer has their values, and each region still has them', async () => {
+    const values = [secret, BUCKET, ERASURE.tenant, Buffer.from(ERASURE.tenant).toString('hex')]
+    const left = async () => {
+      const stored = await world.globalRecords()
+      return values.filter((value) => stored.includes(value))
+    }
+    await expect.poll(left, { timeout: PATIENCE_MS, interval: 500 }).toEqual([])
+    for (const region of world.regions) {
+      await told(region, 'webhooks', 'test', 'pager')
+      expect((await told(region, 'backup', 'place', 'list')).out).toContain(BUCKET)
+      const listed = await withTenants(region, (tenants) => tenants.listErasures({ keyspace: KEYSPACE, pageToken: '' }))
+      expect(listed.erasures).toEqual([ERASURE])
+    }
+    // Only recent signatures are valid, so the events of the earlier steps are left out.
+    const tests = receiver.got.filter(({ body }) => body.includes('webhook.test'))
+    expect(tests.map(({ body, headers }) => new Webhook(secret).verify(body, headers))).toHaveLength(3)
+  })
+
   it('every acknowledged write can be read', async () => {
     await Promise.all([...writers.values()].map((writer) => writer[Symbol.asyncDispose]()))
     let verdicts: readonly JudgedClaim[] = []
@@ -198,6 +234,11 @@ async function told(region: HostRegion, ...args: readonly string[]) {
   const ended = await region.meridian(...args)
   expect({ args, ...ended }).toMatchObject({ code: 0 })
   return ended
+}
+
+async function withTenants({ options }: HostRegion, call) {
+  await using client = await connect({ servers: options.servers, timeoutMs: PATIENCE_MS })
+  return await call(client.calls.of(TenantDataServiceDefinition, { timeoutMs: PATIENCE_MS }))
 }
 
 const history = (): HistoryEvent[] => mergeHistories([observer, ...writers.values()].map(({ events }) => events))

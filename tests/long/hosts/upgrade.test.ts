@@ -95,12 +95,14 @@ describe.skipIf(forbidden !== '')(`machines of 0.6.0${forbidden}`, { timeout: ST
   })
 
   it('are well after the remaining steps, without a takeover or a second copy', async () => {
+    await typing.doneSoon({ on: 'us', line: 'meridian upgrade finalize' }, '')
     await meridian('postgres check shop')
     await meridian('postgres read-checks shop --on')
     await meridian('postgres claims shop --on')
     await meridian(`postgres roles shop --admin ${url('us')} --admin ${url('eu')} --yes`)
     await expect.poll(() => meridian('status'), { timeout: SLOWLY.timeoutMs, interval: 3000 }).toMatch(/^All is well/)
     expect(await versions()).toEqual([RELEASE.version])
+    expect(JSON.parse(await meridian('upgrade status --json')).clusterVersion).toBe(RELEASE.format)
     expect(await ownersAndCopies()).toEqual(before)
     await ledger.expectFailures()
   })

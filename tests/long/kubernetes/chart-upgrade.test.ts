@@ -55,10 +55,12 @@ describe.skipIf(skipped !== '')(`the chart of 0.6.0${skipped}`, { timeout: STEP_
     const { failures } = await withoutTakeover(async () => {
       await us(example('postgres install'))
       for (const region of ALL) await regions.in(region, UPGRADE)
+      await regions.until('us-east', example('upgrade finalize'))
       await us(`meridian postgres read-checks ${DATABASES} --on; meridian postgres roles ${DATABASES} ${ADMINS} --yes`)
     })
     expect(failures.filter(isNoEndOfSession)).toEqual([])
     expect(await imageTags()).toEqual([RELEASE.version])
+    expect(JSON.parse(await us('meridian upgrade status --json')).clusterVersion).toBe(RELEASE.format)
     expect(await rowVersion()).toBe(before)
   })
 

@@ -1,11 +1,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createServer } from 'node:http'
 import type { ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { HOME } from '@meridian/cli'
 import { AuditServiceDefinition, BackupServiceDefinition, EventServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
@@ -18,6 +15,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { RECEIVERS, startMemoryRegion } from '../../support/memory-region.ts'
 import type { MemoryRegion } from '../../support/memory-region.ts'
 import { run } from '../../support/run-command.ts'
+import { startReceiver } from '../../support/webhook-receiver.ts'
 
 let region: MemoryRegion
 let global: StampedStore
@@ -62,15 +60,9 @@ async function json(line: string) {
 }
 
 async function receiver(answer: (response: ServerResponse, count: number) => unknown) {
-  const got: { body: string; headers: Record<string, string> }[] = []
-  const server = createServer((request, response) => {
-    void text(request).then((body) => answer(response, got.push({ body, headers: request.headers as never })), String)
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const host = `127.0.0.1:${(server.address() as AddressInfo).port}`
-  RECEIVERS.add(host)
-  const end = () => (RECEIVERS.delete(host), server.close(), server.closeAllConnections())
-  return { got, url: `http://${host}/hook?key=hidden-key`, [Symbol.dispose]: end }
+  const started = await startReceiver(answer)
+  RECEIVERS.add(started.host)
+  return { ...started, [Symbol.dispose]: () => (RECEIVERS.delete(started.host), started[Symbol.dispose]()) }
 }
 
 test('webhooks are signed, retried in order, follow no redirect, and do not wait for each other', async () => {
