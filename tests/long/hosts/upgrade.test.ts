@@ -2,13 +2,13 @@ import { join } from 'node:path'
 import { waitFor, whyNoHosts } from '@meridian/testkit'
 import { RELEASE } from '@meridian/topology'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { adminPassword, startBareMachines } from '../../support/bare-machines.ts'
+import { startBareMachines } from '../../support/bare-machines.ts'
 import { install, unpack, unpackPrevious } from '../../support/installations.ts'
 import { LEDGER_SCHEMA } from '../../support/ledger.ts'
 import { manualOperator } from '../../support/manual-operator.ts'
-import { RELEASE_0_6, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { RELEASE_0_7, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
-// Follows "From 0.6.0" in docs/operating/upgrade.md, on machines that the `init` and `join` of 0.6.0 have set up. Applications
+// Follows "From 0.7.0" in docs/operating/upgrade.md, on machines that the `init` and `join` of 0.7.0 have set up. Applications
 // without retries write meanwhile. The tests share one cluster, in this order.
 
 const MACHINES = ['w', 'eu', 'us']
@@ -18,7 +18,7 @@ alter table orders add user_id bigint default 1 references users; alter table or
 const STEP_MS_MAX = 900_000
 const SLOWLY = { timeoutMs: 180_000, everyMs: 1000 }
 
-const forbidden = (await whyNoHosts()) || (await whyNoPreviousRelease(RELEASE_0_6))
+const forbidden = (await whyNoHosts()) || (await whyNoPreviousRelease(RELEASE_0_7))
 const opened = new AsyncDisposableStack()
 let site
 const { typing, machines, ledger } = manualOperator(() => site, [])
@@ -28,10 +28,10 @@ let hasFailed = false
 const url = (name) => `'postgres://postgres@db.${name}/shop?sslrootcert=/etc/ssl/db-ca.crt'`
 const meridian = async (line, on = 'us') => (await typing.done({ on, line: `meridian ${line}` }, '')).out
 
-describe.skipIf(forbidden !== '')(`machines of 0.6.0${forbidden}`, { timeout: STEP_MS_MAX }, () => {
+describe.skipIf(forbidden !== '')(`machines of 0.7.0${forbidden}`, { timeout: STEP_MS_MAX }, () => {
   beforeAll(async () => {
     site = opened.use(await startBareMachines([...MACHINES, 'app'], ['us', 'eu']))
-    await unpackPrevious(join(site.folder, 'old'), RELEASE_0_6)
+    await unpackPrevious(join(site.folder, 'old'), RELEASE_0_7)
     await unpack(join(site.folder, 'new'))
     for (const name of MACHINES) await install(site.machine(name), join(site.folder, 'old'))
     await site.database('us').query('create database shop', 'postgres')
@@ -50,12 +50,7 @@ describe.skipIf(forbidden !== '')(`machines of 0.6.0${forbidden}`, { timeout: ST
   afterAll(() => opened.disposeAsync())
 
   it('serve tenants in two regions', async () => {
-    // Release 0.6.0 reads no password file.
-    const withPassword = `env PGPASSWORD=${adminPassword('us')}`
-    const init = {
-      on: 'us',
-      line: `${withPassword} meridian init ${url('us')} --region us-east --tenant organizations`,
-    }
+    const init = { on: 'us', line: `meridian init ${url('us')} --region us-east --tenant organizations` }
     await typing.restartFor(init, 'us')
     const [region, witness] = typing.tokensIn((await typing.done(init)).out)
     const second = { on: 'eu', line: `meridian join --token ${region} --region eu-west --database ${url('eu')}` }
@@ -74,7 +69,7 @@ describe.skipIf(forbidden !== '')(`machines of 0.6.0${forbidden}`, { timeout: ST
     }
     await typing.healthy('us')
     await ledger.expectFailures()
-    expect(await versions()).toEqual(['0.6.0'])
+    expect(await versions()).toEqual(['0.7.0'])
     before = await ownersAndCopies()
   })
 
@@ -85,7 +80,6 @@ describe.skipIf(forbidden !== '')(`machines of 0.6.0${forbidden}`, { timeout: ST
   })
 
   it.each(MACHINES)('restart %s, and only the sessions of its proxy end', async (name) => {
-    await meridian('join --yes', name)
     process.kill((await machines.supervisor(name)) ?? Number.NaN, 'SIGTERM')
     await waitFor(`${name} to stop`, async () => (await machines.supervisor(name)) === undefined, SLOWLY)
     site.machine(name).begin('exec setsid meridian region up >>state/region-up.log 2>&1')
@@ -97,9 +91,6 @@ describe.skipIf(forbidden !== '')(`machines of 0.6.0${forbidden}`, { timeout: ST
   it('are well after the remaining steps, without a takeover or a second copy', async () => {
     await typing.doneSoon({ on: 'us', line: 'meridian upgrade finalize' }, '')
     await meridian('postgres check shop')
-    await meridian('postgres read-checks shop --on')
-    await meridian('postgres claims shop --on')
-    await meridian(`postgres roles shop --admin ${url('us')} --admin ${url('eu')} --yes`)
     await expect.poll(() => meridian('status'), { timeout: SLOWLY.timeoutMs, interval: 3000 }).toMatch(/^All is well/)
     expect(await versions()).toEqual([RELEASE.version])
     expect(JSON.parse(await meridian('upgrade status --json')).clusterVersion).toBe(RELEASE.format)
