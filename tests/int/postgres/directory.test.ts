@@ -22,7 +22,11 @@ const MORE = `
   create table domains (host text primary key, event int references events, hits int);
   create table links (id int primary key, event int references events, team int references teams);
   create table stars (id int primary key, event int references events on delete cascade, org bigint references orgs,
-    target_type text, target_id int)`
+    target_type text, target_id int);
+  create table carts (id int primary key, tenant bigint);
+  alter table carts replica identity full;
+  create table items (id int primary key, cart int references carts);
+  create table coupons (id int primary key, cart int references carts deferrable initially deferred)`
 const DIRECTORY = [
   { name: 'orgs', column: 'id' },
   'teams',
@@ -53,7 +57,7 @@ beforeAll(async () => {
   const started = await startReading(stack, servers, {
     database: 'directory',
     schema: `${SCHEMA}; ${MORE}`,
-    tables: ['accounts', 'members', 'events'],
+    tables: ['accounts', 'members', 'events', 'carts', ...['items', 'coupons'].map((name) => ({ name, via: 'cart' }))],
     global: ['people', 'stars'],
     directory: DIRECTORY,
   })
@@ -81,6 +85,10 @@ it('names the directory tables and their columns, before and after a restriction
   expect(forecast.warnings).toContainEqual(expect.stringMatching(/directory table seats .* in us: team, person$/))
   const polymorphic = /may belong to restricted tenants, .*: stars.target_id$/m
   expect(forecast.warnings).toContainEqual(expect.stringMatching(polymorphic))
+  const nullable = /once an UPDATE at the home gives it a NULL tenant or a global parent: carts, coupons, items$/m
+  expect(await regions.command('tenant restrict shop/60 --to us --dry-run --json', [0, 6]).then(JSON.parse)).toMatchObject({
+    warnings: expect.arrayContaining([expect.stringMatching(nullable)]),
+  })
   await restrictTenants(regions, { us: 60, eu: 61 })
 
   expect(JSON.parse(await regions.command('residency report --restricted --json'))).toMatchObject({
@@ -91,6 +99,7 @@ it('names the directory tables and their columns, before and after a restriction
   expect(text).toMatch(/directory: seats of shop is also in eu, us, with the columns team, person/)
   expect(text).toMatch(/All rows of these tables of shop are in us, eu: .*people, seats, stars/)
   expect(text).toMatch(polymorphic)
+  expect(text).toMatch(nullable)
   expect(text).toMatch(/2 ranges with a rule: 2 met except for directory tables, 0 violated/)
   expect(text).not.toMatch(/\bmet\b(?! except)/)
   expect(await verified()).toEqual([])

@@ -7,6 +7,8 @@ import type { AskParts } from '../tenants/ask-owners.ts'
 //
 // - A claim is a global row with a tenant's id and a hash of one of its unique values.
 // - A row of a global table can belong to a tenant without a foreign key, as a comment with a polymorphic parent does.
+// - A row of a tenant becomes a global row if the home sets its tenant to NULL. No database knows the residency rules, so none
+//   can refuse that for the restricted tenants alone.
 
 /** Below the usual limit of a call, ms. */
 const WAIT_MS = 3000
@@ -52,10 +54,11 @@ export async function globalNotes(
 async function tableNotes({ keyspace, forbidden, ask }: Exposed, wanted: 'all' | 'suspect'): Promise<string[]> {
   try {
     const { tables, polymorphic } = await ask((agent, limits) => agent.describeTables({}, limits))
-    const { global = [], nullable = [] } = wanted === 'all' ? (tables ?? {}) : {}
+    const { global = [], nullable = [] } = tables ?? {}
     return Object.entries({
-      [`All rows of these tables of ${keyspace} are in ${forbidden}`]: global,
-      [`The rows without a tenant of these tables of ${keyspace} are in ${forbidden}`]: nullable,
+      [`All rows of these tables of ${keyspace} are in ${forbidden}`]: wanted === 'all' ? global : [],
+      [`The rows without a tenant of these tables of ${keyspace} are in ${forbidden}. So is a restricted tenant's row, once an UPDATE at the home gives it a NULL tenant or a global parent`]:
+        nullable,
       [`Global rows of ${keyspace} in ${forbidden} may belong to restricted tenants, because these columns can name a row of any table`]:
         polymorphic,
     }).flatMap(([sentence, names]) => (names.length === 0 ? [] : `${sentence}: ${names.join(', ')}`))

@@ -52,16 +52,25 @@ export function changesOf(listed: Tables, relations: readonly Relation[], reques
     const relation = named(relations, { schema, name })
     if (relation === undefined) throw refusal(`there is no table ${formatTable({ schema, name })}`)
     const from = kindIn(listed, relation)
-    // A global table has no tenant column, so nothing could tell which of its rows belong to a restricted tenant.
-    if (to === 'global' && from.kind !== 'global' && request.isRestricted === true)
-      throw new MeridianError(
-        'RESIDENCY_VIOLATION',
-        `${formatTable(relation)} cannot become global while a tenant is restricted, because reports and erasure would leave its rows out. ` +
-          'If they may be in every region, use --to directory',
-      )
     const change = { schema, name, from, to: wantedKind(listed, relation, from, request) }
+    if (request.isRestricted === true) assertKeepsTenants(relation, change)
     return JSON.stringify(from) !== JSON.stringify(change.to) || (to === 'tenant' && via.length > 0) ? [change] : []
   })
+}
+
+/** A row without a tenant is stored in every region, and nothing can tell that it belongs to a restricted tenant. */
+function assertKeepsTenants(table: Relation, { from, to }: KindChange): void {
+  const sources = from.via === undefined ? [from.column ?? []].flat() : viaColumns(from)
+  const lost = sources.filter((name) => name !== to.column && !viaColumns(to).includes(name)).join(', ')
+  if (lost === '' || table.columns.some(({ name, notNull }) => name === to.column && notNull)) return
+  throw new MeridianError(
+    'RESIDENCY_VIOLATION',
+    to.kind === 'global'
+      ? `${formatTable(table)} cannot become global while a tenant is restricted, because reports and erasure would leave its rows out. ` +
+          'If they may be in every region, use --to directory'
+      : `${formatTable(table)} must keep taking its tenant from ${lost} while a tenant is restricted, because rows could otherwise have no tenant, ` +
+          `and be in every region. ${from.via === undefined ? 'Keep that column' : 'Name each present parent with --via'}, or name a NOT NULL tenant column with --column`,
+  )
 }
 
 const kindOf = (kind: Kind['kind'], column: string | undefined, via: readonly string[]): Kind => ({
