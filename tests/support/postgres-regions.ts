@@ -45,7 +45,7 @@ export interface RegionsOptions {
   /** Standbys of a region's server, which its agent and its peers may turn to. */
   readonly members?: Partial<Record<Name, readonly Pick<PostgresServer, 'port'>[]>>
   readonly schema?: string
-  readonly tables?: readonly string[]
+  readonly tables?: readonly (string | object)[]
   /** This and the next three are as in the tables file. */
   readonly global?: readonly string[]
   readonly directory?: readonly (string | object)[]

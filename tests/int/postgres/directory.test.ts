@@ -133,6 +133,35 @@ it("lets a global row refer to a restricted tenant's row, from any region", asyn
   await us.query(`delete from domains where host !~ 'example'`)
 })
 
+it('does not call the parent of a child missing if only another region has it', async () => {
+  const [us, direct] = [await inUs(), await regions.us.database.session()]
+  await regions.eu.sql('insert into carts values (61, 61)')
+  await direct.query('insert into carts values (60, 60); insert into items values (1, 60), (2, null)')
+  await direct.query('insert into coupons values (1, 60)')
+  for (const client of [us, direct]) {
+    for (const [table, id] of [
+      ['items', 1],
+      ['items', 2],
+      ['coupons', 1],
+    ]) {
+      const pointTo = (cart: number) => client.query(`update ${table} set cart = ${cart} where id = ${id}`)
+      await expect(pointTo(61)).rejects.toMatchObject({ code: '0A000', detail: 'Reason: tenant-change.' })
+      await expect(pointTo(7)).rejects.toMatchObject({ code: '23503' })
+    }
+  }
+  await expect(direct.query('insert into items values (3, 61)')).rejects.toThrow('NOT_LEADER')
+  await us.query('insert into items values (3, 61)')
+  expect(await regions.eu.sql('select tenant::int from items where id = 3')).toEqual([{ tenant: 61 }])
+
+  // A child may still come before its parent, without a search.
+  const searches = () => regions.us.sql(`select pg_sequence_last_value('meridian.check_tickets')`)
+  const before = await searches()
+  await direct.query(`set local meridian.key = '60'; insert into coupons values (2, 62); insert into carts values (62, 60)`)
+  expect(await searches()).toEqual(before)
+  await regions.us.sql('delete from coupons; delete from items; delete from carts')
+  await regions.eu.sql('delete from items where tenant = 61; delete from carts where tenant = 61')
+})
+
 it.each(['read committed', 'repeatable read'])(
   'makes a delete wait for a reference that is on its way back from the home: %s',
   async (isolation) => {

@@ -26,7 +26,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents retry_duplicate
   seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
-  table_states take_packet take_pending_claims tell_ids tenant_of_parent timeline try_cascade
+  table_states take_packet take_pending_claims tell_ids tenant_of_absent_parent tenant_of_parent timeline try_cascade
   unseen update_coverage
   with_successors write_as_application write_claim write_claim_briefly write_claim_copies
   xor`)

@@ -15,6 +15,8 @@ import { ticketLock } from './mailbox-sql.ts'
 //   sends the transaction to that tenant's owner. There it commits as a mixed transaction (`../mixed/protocol.ts`).
 // - That commit takes the domain out of eu-west's copy again, until it comes back from the home. A delete of the event would
 //   miss it meanwhile. So the commit leaves a due reference, and a trigger makes such a delete wait for it.
+//
+// A child table uses the same search for a parent that its database lacks (`../sql/child-sql.ts`).
 
 /** The first word of a transaction's question for the tenant of a referenced row. */
 export const FIND_PARENT = 'parent'
@@ -32,12 +34,15 @@ const IDS_MAX = 2 ** 24
 const AS_AGENT = `language plpgsql security definer ${FIXED_SETTINGS}`
 const ROOT = 'coalesce(pg_partition_root(tg_relid), tg_relid)'
 
-/** For FROM: each foreign key `fk` from a global table to a tenant table, with the rows of both in `meridian.listed_table`. */
-export const KEYS_TO_TENANTS = `pg_constraint fk
-      join meridian.listed_table child on child.relation = conrelid and child.tenant_column = '${NO_TENANT}'
+/** For FROM: each foreign key `fk` to a tenant table, with the rows of both tables in `meridian.listed_table`. */
+const keysToTenants = (isChild: string): string => `pg_constraint fk
+      join meridian.listed_table child on child.relation = conrelid and ${isChild}
         and contype = 'f' and conparentid = 0 and ${isEnforcedSql('fk')}
       join meridian.listed_table referenced on referenced.relation = coalesce(pg_partition_root(confrelid), confrelid)
         and referenced.tenant_column <> '${NO_TENANT}'`
+
+/** {@link keysToTenants} of the global tables. */
+export const KEYS_TO_TENANTS = keysToTenants(`child.tenant_column = '${NO_TENANT}'`)
 
 /** SQL for the lowest number of a tenant's block in `meridian.due_reference`. A block has room for each running transaction. */
 const BLOCK = 2 ** 31
@@ -62,20 +67,20 @@ create table if not exists meridian.due_reference (
   exclude using gist (place with &&)
 ) with (vacuum_truncate = false);
 
--- The foreign keys from a global table to tenant tables. "image" is a query for the referring values of the row $1, as JSON.
+-- The foreign keys from a table to tenant tables. "image" is a query for the referring values of the row $1, as JSON.
 -- Given that JSON, "lookup" returns true and the tenant of the referenced row, if this database has it.
 create or replace function meridian.keys_to_tenants(root regclass) returns table (name name, columns text[], image text, lookup text)
   language plpgsql stable as $$
 begin
   return query select conname, own, format('select jsonb_object(%L::text[], array[%s])', own, texts),
       format('select true, p.%I::text from %s p where %s', referenced.tenant_column, confrelid::regclass, matches)
-    from ${KEYS_TO_TENANTS},
+    from ${keysToTenants('conrelid = root')},
       lateral (select array_agg(c.attname::text) as own, string_agg(format('($1).%I::text collate "C"', c.attname), ', ') as texts,
           string_agg(format('p.%I operator(%s.%s) ($1 ->> %L)::%s', p.attname, oprnamespace::regnamespace, oprname, c.attname,
             format_type(c.atttypid, c.atttypmod)), ' and ') as matches
         from unnest(conkey, confkey, conpfeqop) u (ours, theirs, equals) join pg_operator o on o.oid = equals
           join pg_attribute c on (c.attrelid, c.attnum) = (conrelid, ours) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)) parts
-    where conrelid = root order by fk.oid;
+    order by fk.oid;
 end $$;
 
 -- Answers the question of ask_for_parent, in any database. It returns NULL unless this one owns the referenced row.
@@ -112,6 +117,28 @@ begin
         coalesce(answer ->> 'reason', 'the agent of this database has not looked for it in time'));
   end if;
   return answer ->> 'tenant';
+end $$;
+
+-- The tenant of a child's parent that this database lacks, or NULL if no other owner has that row.
+-- Nobody is asked about a key that is unchanged, or about a parent that may be inserted after its child.
+create or replace function meridian.tenant_of_absent_parent(root regclass, key_name name, is_insert boolean, was anyelement, becomes anyelement)
+  returns text language plpgsql ${FIXED_SETTINGS} as $$
+declare
+  query text;
+  key jsonb;
+  old_key jsonb;
+  tenant text;
+begin
+  if ${IS_MIGRATING} or meridian.coverage() ->> 'state' in ('owner', 'complete') then return null; end if;
+  if is_insert and exists (select from pg_constraint where conrelid = root and conname = key_name and condeferrable) then return null; end if;
+  select image into query from meridian.keys_to_tenants(root) where name = key_name;
+  if not found then return null; end if;
+  execute query into key using becomes;
+  if not is_insert then execute query into old_key using was; end if;
+  if old_key = key then return null; end if;
+  tenant := meridian.ask_for_parent(root, key_name, key);
+  -- A parent in this database is too new for the snapshot, so the foreign key decides.
+  return case when not meridian.owns(tenant::${type}) then tenant end;
 end $$;
 
 -- Admits the transaction to the tenant of each referenced row that this database lacks. The fence refuses that, and names the
@@ -164,7 +191,8 @@ begin
   for r in select lookup, change -> 'new' as image
       from (select ${RELATION_OF_CHANGE} as root, array_agg(change) as some from jsonb_array_elements(changes) change
             where change -> 'new' <> 'null' group by 1) written, meridian.keys_to_tenants(root), unnest(written.some) change
-      where exists (select from unnest(columns) c where change -> 'new' -> c is distinct from change -> 'old' -> c) loop
+      where root in (select relation from meridian.listed_table where tenant_column = '${NO_TENANT}')
+        and exists (select from unnest(columns) c where change -> 'new' -> c is distinct from change -> 'old' -> c) loop
     execute r.lookup into is_here, tenant using r.image;
     if tenant is not null then places := places || ${FIRST_OF_BLOCK} + pg_current_xact_id()::text::bigint % ${BLOCK}; end if;
   end loop;

@@ -57,6 +57,9 @@ const ALL_READ_ALL = `not exists (select from meridian.filter group by reader
  * `is_loose` means that the row refers to no parent, and `missing` is a key whose parent does not exist yet. An UPDATE may leave
  * the parents in disagreement until the commit, because the application changes them one after the other.
  *
+ * A parent that only another region has counts as found. The row then gets that tenant, and the fence sends the write to its
+ * owner or refuses it. Otherwise the foreign key would report that the parent does not exist.
+ *
  * The function is SECURITY DEFINER, like the check of a foreign key, because the writer may be unable to see the parent. It
  * therefore acts only for the tables in `meridian.child_table`.
  */
@@ -155,6 +158,10 @@ begin
     if wanted is null then key := link.name; end if;
     continue when is_null;
     is_loose := false;
+    if is_found is null and tg_when = 'BEFORE' then
+      theirs := meridian.tenant_of_absent_parent(root, link.name, tg_op = 'INSERT', old, new);
+      is_found := theirs is not null;
+    end if;
     if is_found then has_parent := true; else missing := link.name; end if;
     if theirs <> wanted collate "C" then rival := link.name; end if;
     wanted := coalesce(wanted, theirs);
