@@ -82,7 +82,8 @@ it('names the directory tables and their columns, before and after a restriction
   }
   const forecast = JSON.parse(await regions.command('tenant restrict shop/61 --to eu --dry-run --json', [0, 6]))
   expect([forecast.directory, forecast.globalReferences]).toEqual([directory, null])
-  expect(forecast.warnings).toContainEqual(expect.stringMatching(/directory table seats .* in us: team, person$/))
+  const lines = directory.tables.map(({ table, columns }) => `  ${table}: ${columns.join(', ')}`)
+  expect(forecast.warnings.join('\n')).toContain(['so these columns will stay in us:', ...lines].join('\n'))
   const polymorphic = /may belong to restricted tenants, .*: stars.target_id$/m
   expect(forecast.warnings).toContainEqual(expect.stringMatching(polymorphic))
   const nullable = /once an UPDATE at the home gives it a NULL tenant or a global parent: carts, coupons, items$/m

@@ -12,6 +12,8 @@ import type { Outcome } from './home-copies.ts'
  * How long the home's agent (the process that manages its database) has to answer, ms. This is below the usual limit of a call.
  */
 const WAIT_MS = 3000
+/** How many claimed indexes get a line. */
+const NAMED_MAX = 5
 
 /**
  * Lists the claimed indexes, if the move separates a tenant from the home: because the tenant leaves, or because the home does.
@@ -56,12 +58,17 @@ function costLines(
   command: string,
 ): string[] {
   const details = new Map(claimed.map((each) => [each.index, each]))
+  // UUID keys come first, because the operator can most likely exempt them.
+  const rankOf = (index: string): number => Number(details.get(index)?.isUuidKey !== true)
+  const named = indexes.toSorted((a, b) => rankOf(a) - rankOf(b)).slice(0, NAMED_MAX)
+  const more = indexes.length - named.length
   return [
     `away from the home, a transaction that changes a claimed unique value needs two round trips to ${home} for its commit, and fails while ${home} is unreachable:`,
-    ...indexes.map((index) => {
+    ...named.map((index) => {
       const { writes = 'each write of its values', isUuidKey = false } = details.get(index) ?? {}
       return `  ${index}: ${writes}${isUuidKey ? '. It is a UUID primary key, which rarely needs claims' : ''}`
     }),
+    ...(more > 0 ? [`  and ${more} more, which ${command} lists`] : []),
     `if the values of an index are random, exempt it: ${command} --exempt INDEX`,
   ]
 }

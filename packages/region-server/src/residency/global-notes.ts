@@ -12,6 +12,8 @@ import type { AskParts } from '../tenants/ask-owners.ts'
 
 /** Below the usual limit of a call, ms. */
 const WAIT_MS = 3000
+/** How many claimed indexes a warning names. */
+const NAMED_MAX = 5
 
 /** A keyspace whose global rows are in regions that the rules of its ranges forbid. */
 interface Exposed {
@@ -30,7 +32,7 @@ interface Limits {
 /**
  * Returns sentences for each keyspace in which global rows reach, or may reach, a region that the rules of these ranges forbid.
  *
- * @param tables `suspect` leaves out the list of all global tables, which is too long for a warning
+ * @param tables `suspect` leaves out the list of all global tables and most claimed indexes, which are too long for a warning
  */
 export async function globalNotes(
   server: AskParts,
@@ -46,7 +48,7 @@ export async function globalNotes(
     if (forbidden === '') return []
     const ask: Exposed['ask'] = (call) =>
       Promise.any(holders.map(async (region) => call(agentIn(server, region, home), { timeoutMs: WAIT_MS, signal })))
-    return [tableNotes({ keyspace, forbidden, ask }, tables), claimNotes({ keyspace, forbidden, ask })]
+    return [tableNotes({ keyspace, forbidden, ask }, tables), claimNotes({ keyspace, forbidden, ask }, tables)]
   })
   return (await Promise.all(notes)).flat()
 }
@@ -67,13 +69,16 @@ async function tableNotes({ keyspace, forbidden, ask }: Exposed, wanted: 'all' |
   }
 }
 
-async function claimNotes({ keyspace, forbidden, ask }: Exposed): Promise<string[]> {
+async function claimNotes({ keyspace, forbidden, ask }: Exposed, wanted: 'all' | 'suspect'): Promise<string[]> {
   const command = `meridian postgres claims ${keyspace}`
   try {
     const { indexes } = await ask((agent, limits) => agent.listClaimedIndexes({}, limits))
     if (indexes.length === 0) return []
+    const more = wanted === 'all' ? 0 : indexes.length - NAMED_MAX
+    const named =
+      more > 0 ? `${indexes.slice(0, NAMED_MAX).join(', ')}, and ${more} more, which ${command} lists` : indexes.join(', ')
     return [
-      `Claims keep hashes of restricted tenants' values in ${forbidden}, for these unique indexes of ${keyspace}: ${indexes.join(', ')}. To end that: ${command} --exempt INDEX`,
+      `Claims keep hashes of restricted tenants' values in ${forbidden}, for these unique indexes of ${keyspace}: ${named}. To end that: ${command} --exempt INDEX`,
     ]
   } catch (error) {
     return [

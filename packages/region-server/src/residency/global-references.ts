@@ -110,7 +110,7 @@ export async function previewGlobalRows(
   const globalReferences = sumReferences(found.flatMap((each) => each?.globalReferences ?? []))
   const directories = found.flatMap((each) => each?.directory ?? [])
   const directory = directories[0] && { tables: directories[0].tables, regions: regionsOf(directories) }
-  const warnings = [...directoryWarnings(directory), ...referenceWarnings(globalReferences)]
+  const warnings = [...referenceWarnings(globalReferences), ...directoryWarnings(directory)]
   return { globalReferences, directory, warnings }
 }
 
@@ -132,10 +132,12 @@ function sumReferences(found: readonly GlobalReferences[]): GlobalReferences | u
 }
 
 const directoryWarnings = (directory: Directory | undefined): string[] =>
-  directory?.tables.map(
-    ({ table, columns }) =>
-      `the directory table ${table} is not restricted, so these columns will stay in ${directory.regions.join(', ')}: ${columns.join(', ')}`,
-  ) ?? []
+  directory === undefined
+    ? []
+    : [
+        `directory tables are not restricted, so these columns will stay in ${directory.regions.join(', ')}:`,
+        ...directory.tables.map(({ table, columns }) => `  ${table}: ${columns.join(', ')}`),
+      ]
 
 function referenceWarnings(references: GlobalReferences | undefined): string[] {
   const { tables = [], regions = [], unknown = '' } = references ?? {}

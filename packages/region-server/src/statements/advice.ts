@@ -29,6 +29,18 @@ export const withCommands = <Statement extends Advised>(statement: Statement, ke
   remedies: statement.remedies.map((remedy) => withCommand(remedy, keyspace)),
 })
 
+/** Leaves out each remedy whose tables are in the directory by now, and the statements that needed no other remedy. */
+export const stillToCure = <Statement extends Advised>(
+  statements: readonly Statement[],
+  directory: readonly string[],
+): Statement[] =>
+  statements.flatMap((statement) => {
+    const remedies = statement.remedies.filter(
+      ({ tables }) => tables.length === 0 || tables.some(({ name }) => !directory.includes(name)),
+    )
+    return remedies.length === 0 && statement.remedies.length > 0 ? [] : { ...statement, remedies }
+  })
+
 /** A command replaces all parents of its table, so the remedies for one child table must become one. */
 function merged(remedies: readonly Remedy[], keyspace: KeyspaceName): Remedy | undefined {
   const [first] = remedies

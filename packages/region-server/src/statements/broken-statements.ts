@@ -5,7 +5,7 @@ import type { KeyspaceName, RegionId } from '@meridian/topology'
 import type { Outcome } from '../home/home-copies.ts'
 import type { Breakage } from '../home/mixed-writes.ts'
 import type { ServerParts } from '../server-parts.ts'
-import { adviceFor, withCommands } from './advice.ts'
+import { adviceFor, stillToCure, withCommands } from './advice.ts'
 import { fatesOf } from './fates.ts'
 import { statementsOf } from './gather-statements.ts'
 import type { GatherParts } from './gather-statements.ts'
@@ -13,6 +13,8 @@ import { migrationWarnings } from './lost-needs.ts'
 
 const LISTED_MAX = 1000
 const NAMED_MAX = 10
+/** Statements that only become slower get fewer lines, because the advice sums them up. */
+const SAMPLE_MAX = 3
 /** Counts of a shorter time miss daily jobs. */
 const TELLING_MS = 24 * 3_600_000
 
@@ -28,12 +30,35 @@ const lineOf = (fate: string, { text, region, why, effect, calls, remedies }: Br
 
 const needsRemedy = ({ remedies }: BrokenStatement): boolean => remedies[0]?.kind !== 'none'
 
-function linesOf(fate: string, statements: readonly BrokenStatement[]): string[] {
-  const more = statements.length - NAMED_MAX
-  return [
-    ...statements.slice(0, NAMED_MAX).map((each) => lineOf(fate, each)),
-    ...(more > 0 ? [`and ${counted(more, 'rarer statement')}, which --json lists`] : []),
-  ]
+/**
+ * One line for each of the first statements, with all regions in which it has the same fate. A remedy is named once, and one with
+ * a command is left to the advice.
+ */
+function linesOf(fate: string, statements: readonly BrokenStatement[], limit = SAMPLE_MAX, isInJson = true): string[] {
+  const groups = [...Map.groupBy(statements, ({ text, effect }) => `${effect}: ${text}`).values()]
+  const named = new Set<string>()
+  const lines = groups.slice(0, limit).flatMap((alike) => {
+    const [first] = alike
+    if (first === undefined) return []
+    const remedies = first.remedies.filter(({ text, command }) => command === '' && !named.has(text))
+    for (const { text } of remedies) named.add(text)
+    const region = [...new Set(alike.map((each) => each.region))].join(', ')
+    return lineOf(fate, { ...first, region, remedies, calls: alike.reduce((sum, { calls }) => sum + calls, 0) })
+  })
+  const more = groups.length - limit
+  return more > 0 ? [...lines, `and ${counted(more, 'rarer statement')}${isInJson ? ', which --json lists' : ''}`] : lines
+}
+
+/** The statements as the response lists them, and three kinds of warnings. */
+interface Broken extends Pick<
+  PlaceTenantsResponse,
+  'brokenStatements' | 'riskyStatements' | 'forwardedStatements' | 'advice'
+> {
+  readonly refusals: string[]
+  /** The statements that would cross the WAN, and the advice. */
+  readonly crossings: string[]
+  /** What the recorded statements cannot show. */
+  readonly caveats: string[]
 }
 
 /**
@@ -41,16 +66,17 @@ function linesOf(fate: string, statements: readonly BrokenStatement[]): string[]
  *
  * @param mixed the home's counts for the tenants that part from it. A proxy does not record for which tenant a transaction has
  * written global rows, so such a transaction is only a warning if the home has counted none for these tenants.
+ * @param directory the present directory tables. A proxy learns of a new one only when the application uses it again, and gives
+ * its former advice until then.
  */
 export async function brokenBy(
   server: StatementParts,
   keyspace: KeyspaceName,
   outcome: Outcome,
   mixed: Promise<Omit<Breakage, 'warnings'>>,
+  directory: Promise<readonly string[]>,
   signal: AbortSignal,
-): Promise<
-  Pick<PlaceTenantsResponse, 'brokenStatements' | 'riskyStatements' | 'forwardedStatements' | 'advice' | 'warnings'>
-> {
+): Promise<Broken> {
   const { ranges, regions } = server.globalView
   const fatesIn = fatesOf(ranges.list(keyspace), outcome)
   const broken: BrokenStatement[] = []
@@ -68,7 +94,7 @@ export async function brokenBy(
       if (seen === undefined) return
       if (seen.countedMs === 0) unknown.push(`${unseen}: a proxy there does not count them. Upgrade it`)
       else if (seen.countedMs < TELLING_MS) young.set(region, seen.countedMs)
-      for (const { need, route, dependsOnRows, agoMs, ...statement } of seen.statements) {
+      for (const { need, route, dependsOnRows, agoMs, ...statement } of stillToCure(seen.statements, await directory)) {
         const fate = fateOf({ need, route, dependsOnRows })
         if (fate === undefined) continue
         const list = { forwarded, risky, refused: need === 'mixed-write' ? ofMixed : broken }[fate.kind]
@@ -100,20 +126,22 @@ export async function brokenBy(
     riskyStatements: risky.slice(0, LISTED_MAX),
     brokenStatements: broken.slice(0, LISTED_MAX),
     forwardedStatements: forwarded.slice(0, LISTED_MAX),
-    warnings: [
-      ...linesOf(REFUSED, broken),
-      ...linesOf('may be refused in', risky.filter(needsRemedy)),
-      ...ofMixed
-        .slice(0, NAMED_MAX)
-        .map((each) => lineOf(`counted only for other tenants so far, but ${REFUSED}`, each)),
+    refusals: [
+      ...linesOf(REFUSED, broken, NAMED_MAX),
+      ...linesOf('may be refused in', risky.filter(needsRemedy), NAMED_MAX),
+      ...linesOf(`counted only for other tenants so far, but ${REFUSED}`, ofMixed, NAMED_MAX, false),
+    ],
+    crossings: [
       ...linesOf('would be forwarded across the WAN from', forwarded.filter(needsRemedy)),
       ...(harmless.length > 0
         ? [
             `${counted(harmless.length, 'other statement')} would need another region only for missing rows, or for the rows of that region. --json lists them`,
           ]
         : []),
-      ...twoPhase.slice(0, NAMED_MAX).map((each) => lineOf('would commit across the WAN in', each)),
+      ...linesOf('would commit across the WAN in', twoPhase, SAMPLE_MAX, false),
       ...adviceLines(advice),
+    ],
+    caveats: [
       ...migrationWarnings(ranges.list(keyspace), outcome),
       ...unknown.toSorted(),
       ...(young.size > 0 ? [age] : []),

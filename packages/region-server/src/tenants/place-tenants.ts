@@ -205,24 +205,31 @@ async function preview(
   await giveWay(goals)
   const restricted = isHome ? [] : await restrictedRanges(server, keyspace, goals)
   const breakage = breakageOf(server, checked, changing, signal)
+  const leaving = previewGlobalRows(server, restricted, signal)
+  const directory = leaving.then((found) => found.directory?.tables.map(({ table }) => table) ?? [])
   // `canCommitMixed` is no part of the response. Only `brokenBy` needs it, and gets it through `breakage`.
-  const [empty, { canCommitMixed: _, ...mixed }, statements, globalRows, notes, costs] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, broken, globalRows, notes, costs] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
-    brokenBy(server, keyspace, checked.outcome, breakage, signal),
-    previewGlobalRows(server, restricted, signal),
+    brokenBy(server, keyspace, checked.outcome, breakage, directory, signal),
+    leaving,
     globalNotes(server, restricted, 'suspect', signal),
     validateOnly ? claimCosts(server, server.ownership.lookupLocal(keyspace, EMPTY_KEY), checked.outcome, signal) : [],
+    directory,
   ])
   const changes = described(changing, sitesOf(server.globalView.regions))
+  const { refusals, crossings, caveats, ...statements } = broken
+  // The order is that of the operator's decisions: what would fail, what would leave the region, and what would become slower.
   const warnings = [
-    ...changes.warnings,
     ...empty,
+    ...refusals,
     ...mixed.warnings,
-    ...statements.warnings,
+    ...changes.warnings,
     ...globalRows.warnings,
     ...notes,
+    ...crossings,
     ...costs,
+    ...caveats,
   ]
   return { ...changes, ...mixed, ...statements, ...globalRows, obstacles, warnings }
 }
