@@ -116,8 +116,23 @@ it.each(['select from posts where id in (7, 8)', 'select from posts where org_id
     seen.cross(analyze(sql), { outcome: 'refused', reason: 'no-complete-copy', why: '' })
     await seen.advise()
     expect(seen.crossings()).toMatchObject([{ remedies: [{ text: expect.stringMatching(/several owners/) }] }])
+
+    const [{ remedies }] = seen.crossings()
+    expect(remedies).toMatchObject([{ kind: 'directory', tables: [{ name: 'posts' }] }])
+    seen.useCatalog(await catalogWith(remedies))
+    await seen.advise()
+    expect(seen.crossings()).toMatchObject([{ calls: 0 }])
   },
 )
+
+it('advises no directory table for a refused statement that locks it', async () => {
+  const seen = new SeenStatements()
+  seen.useCatalog(json)
+  const refused = { outcome: 'refused', reason: 'no-complete-copy', why: '' } as const
+  seen.cross(analyze('select from posts where id in (7, 8) for update'), refused)
+  await seen.advise()
+  expect(seen.crossings()).toMatchObject([{ remedies: [{ kind: 'other', text: expect.stringMatching(/several owners/) }] }])
+})
 
 it('counts the cursors that a driver numbers as one statement', () => {
   const seen = new SeenStatements()

@@ -28,7 +28,7 @@ export const RISK = {
   always: 3,
 } as const
 
-export function riskOf(analysis: StatementAnalysis): number {
+function riskOf(analysis: StatementAnalysis): number {
   const { reach, pins } = analysis
   if (reach === 'open') return mayProbesNarrow(analysis, 'local') ? RISK.rare : RISK.always
   // A reusable key is neither a generated id nor a UUID. But a number, or a text in a column `id`, is
@@ -37,6 +37,13 @@ export function riskOf(analysis: StatementAnalysis): number {
     return RISK.onMiss
   return pins.some(({ key }) => key) ? RISK.rare : RISK.none
 }
+
+/** Whether a change of the schema has made a statement need other regions less often. */
+export const isBetter = (after: StatementAnalysis, before: StatementAnalysis): boolean =>
+  riskOf(after) < riskOf(before) || (before.touches.has('tenant') && !after.touches.has('tenant'))
+
+const SEVERAL_OWNERS =
+  "Its rows have several owners. Read each tenant in a statement of its own, which can mean switching off an ORM's batch fetching."
 
 /** A table that would take more tables than this into the directory, with its children, is content and no index of tenants. */
 const DIRECTORY_TABLES_MAX = 10
@@ -77,19 +84,22 @@ export class Adviser {
   /**
    * Returns the changes that the statement needs, all of them, to need other regions less often. A key is preferred to a
    * directory table, because it lets no row leave its region. If no change helps, the remedy is a condition in the statement.
+   *
+   * @param cause the name of the statement's need, route or refusal
    */
-  async remediesFor(analysis: StatementAnalysis): Promise<Remedy[]> {
+  async remediesFor(analysis: StatementAnalysis, cause: string): Promise<Remedy[]> {
     const { tables, words } = this.#namesIn(analysis.shape)
-    const condition = conditionFor(analysis, tables)
     const risk = riskOf(analysis)
-    if (risk < RISK.onMiss) return [condition]
-    const indexes = missingIndexes(analysis, this.#catalog)
+    // A statement that names its rows normally needs no change. But if it was refused, these rows had several owners.
+    const namesRows = risk < RISK.onMiss
+    if (namesRows && cause !== 'no-complete-copy') return [conditionFor(analysis, tables)]
+    const indexes = namesRows ? [] : missingIndexes(analysis, this.#catalog)
     if (indexes.length > 0)
       return indexes.map((sql) => remedy('index', 'Add a unique index, by which a region can find the row.', { sql }))
 
     const helps = async (changes: Changes): Promise<boolean> => {
       const changed = await this.#analyzeWith(analysis.shape, changes)
-      return changed !== undefined && riskOf(changed) < risk
+      return changed !== undefined && (namesRows ? !changed.touches.has('tenant') : riskOf(changed) < risk)
     }
     // Only the home writes a directory table, so a table that the statement writes or locks is no candidate.
     const readOnly: Table[] = []
@@ -104,7 +114,7 @@ export class Adviser {
       ...possibleParents(this.#catalog, tables, words),
     ]
     let changes: Changes = { directory: readOnly, keys }
-    if (!(await helps(changes))) return [condition]
+    if (!(await helps(changes))) return [namesRows ? remedy('other', SEVERAL_OWNERS) : conditionFor(analysis, tables)]
 
     // Take back each change that the statement can do without, beginning with the tables that would expose the most columns.
     const exposed = (table: Table): number => this.#withChildren([table]).flatMap(columnsOf).length
@@ -121,7 +131,8 @@ export class Adviser {
       if (await helps(fewer)) changes = fewer
     }
     const directory = this.#withChildren(changes.directory)
-    return [...changes.keys.map(keyRemedy), ...(directory.length > 0 ? [directoryRemedy(directory)] : [])]
+    const opening = namesRows ? `${SEVERAL_OWNERS} Or make` : 'Make'
+    return [...changes.keys.map(keyRemedy), ...(directory.length > 0 ? [directoryRemedy(directory, opening)] : [])]
   }
 
   /** Returns the names in a text and in the views that it names, and the tenant tables among them. */
@@ -193,10 +204,10 @@ function keyRemedy(key: MissingKey): Remedy {
   return remedy('parent', text, { child: { name: table.label, via: [...table.via, column] } })
 }
 
-const directoryRemedy = (tables: readonly Table[]): Remedy =>
+const directoryRemedy = (tables: readonly Table[], opening: string): Remedy =>
   remedy(
     'directory',
-    `Make ${tables.map(({ label }) => label).join(', ')} ${tables.length === 1 ? 'a directory table' : 'directory tables'}, ` +
+    `${opening} ${tables.map(({ label }) => label).join(', ')} ${tables.length === 1 ? 'a directory table' : 'directory tables'}, ` +
       'if these columns of restricted tenants may leave their region.',
     { tables: tables.map((table) => ({ name: table.label, columns: columnsOf(table) })) },
   )

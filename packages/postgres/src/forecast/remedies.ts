@@ -75,15 +75,6 @@ const OTHERS: Readonly<Record<string, string>> = {
   'owner-at-home': 'Run it in a session at the home, or see meridian.regional.',
 }
 
-const SEVERAL_OWNERS = remedy(
-  'other',
-  "Its rows have several owners. Read each tenant in a statement of its own, which can mean switching off an ORM's batch fetching.",
-)
-
-/** A statement that names its rows normally needs no change. But if it was refused for lack of a complete copy, it does. */
-export const unlessRefused = (remedies: Remedy[], cause: string): Remedy[] =>
-  cause === 'no-complete-copy' && remedies[0]?.kind === 'none' ? [SEVERAL_OWNERS] : remedies
-
 /** Returns the remedy that the name of a need, route or refusal implies. */
 export function remedyByCause(cause: string): Remedy {
   const refusals: Readonly<Partial<Record<string, RefusalText>>> = REFUSALS

@@ -2,11 +2,11 @@ import { setTimeout } from 'node:timers/promises'
 import { getOrInsert } from '@meridian/topology'
 import type { PerDatabase } from '../statements/effects.ts'
 import { replayPrefixOf } from '../statements/replay-prefix.ts'
-import { Adviser, riskOf } from './adviser.ts'
+import { Adviser, isBetter } from './adviser.ts'
 import { needsOf } from './need.ts'
 import type { Needed } from './need.ts'
 import { RefusedStatements } from './refused.ts'
-import { isAboutRows, remedyByCause, unlessRefused } from './remedies.ts'
+import { isAboutRows, remedyByCause } from './remedies.ts'
 import type { Remedy } from './remedies.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
 
@@ -264,11 +264,11 @@ export class SeenStatements {
     const { analysis: before, cause } = entry
     const now = before && (entry.ranUnder === json ? before : await adviser.analyze(before.shape))
     // The schema has changed for the better since the last call, as when the operator has followed the advice.
-    if (before && now && entry.ranUnder !== json && riskOf(now) < riskOf(before)) {
+    if (before && now && entry.ranUnder !== json && isBetter(now, before)) {
       Object.assign(entry, { calls: 0, totalMs: 0, lastMs: this.#nowMs(), remedies: [] })
       return
     }
     entry.remedies =
-      now && isAboutRows(cause, now) ? unlessRefused(await adviser.remediesFor(now), cause) : [remedyByCause(cause)]
+      now && isAboutRows(cause, now) ? await adviser.remediesFor(now, cause) : [remedyByCause(cause)]
   }
 }
