@@ -34,7 +34,7 @@ export async function describeTables(
     tables: { global: named(true), nullable: named(false) },
     polymorphic: found.flatMap((table) => {
       const column = table.isGlobal
-        ? polymorphicColumn({ columns: table.columns.map((name) => ({ name })) })
+        ? polymorphicColumn(table.columns)
         : undefined
       return column === undefined ? [] : `${formatTable(table)}.${column}`
     }),

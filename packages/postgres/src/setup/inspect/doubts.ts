@@ -76,7 +76,7 @@ function signOfTenants({ table, links, tenant, ofTenants }: Place): string | und
 }
 
 function polymorphicSign(table: Relation): string | undefined {
-  const polymorphic = polymorphicColumn(table)
+  const polymorphic = polymorphicColumn(table.columns.map(({ name }) => name))
   return polymorphic && `${polymorphic} can name a row of a tenant`
 }
 
@@ -121,7 +121,7 @@ function missingKey(table: Relation, parents: readonly Relation[]): Sign | undef
 /** A phrase that says why the table may hold attachments or audit rows, which often have no foreign key to their subjects. */
 function signOfRecords({ table, graph }: Place): string | undefined {
   if (holdsFilesOrRecords(table)) return 'by its name it may hold files or records of tenants'
-  const referrer = graph.links.find(({ from, to }) => to === table && polymorphicColumn(from) !== undefined)?.from
+  const referrer = graph.links.find(({ from, to }) => to === table && polymorphicSign(from) !== undefined)?.from
   return referrer && !isReferenceData(table)
     ? `${formatTable(referrer)} can tie its rows to those of a tenant`
     : undefined

@@ -50,13 +50,13 @@ export const holdsFilesOrRecords = ({ name }: Relation): boolean => FILES_OR_REC
 export const isReferenceData = ({ name }: Relation): boolean => REFERENCE_DATA.test(snakeCase(name))
 
 /** The column that can refer to a row of any table, as `record_id` beside `record_type`. */
-export function polymorphicColumn({ columns }: { readonly columns: readonly { name: string }[] }): string | undefined {
-  const names = new Set(columns.map(({ name }) => snakeCase(name)))
-  return columns.find(({ name }) => {
+export function polymorphicColumn(columns: readonly string[]): string | undefined {
+  const names = new Set(columns.map((name) => snakeCase(name)))
+  return columns.find((name) => {
     const [, stem] = /^(.+)_(?:(?:uu)?id|pk)$/.exec(snakeCase(name)) ?? []
     const types = [`${stem}_type`, `${stem}_table`, `${stem}_class`, 'content_type_id', 'table_name']
     return stem !== undefined && stem !== 'content_type' && types.some((each) => names.has(each))
-  })?.name
+  })
 }
 
 /** Whether the table seems to serve logins. Applications read such a table before they know the tenant. */
