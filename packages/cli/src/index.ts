@@ -1,4 +1,5 @@
-export { shellWord, withData } from './program/advice.ts'
+export { shellWord } from '@meridian/topology'
+export { withData } from './program/advice.ts'
 export { addClientCommands } from './client-commands.ts'
 export { withExamples } from './program/command-help.ts'
 export { confirm } from './input/confirm.ts'

@@ -387,7 +387,7 @@ export { durationMs } from './text/duration-text.ts'
 export { wallMsIn } from './text/time-text.ts'
 export { jsonText } from './text/json-text.ts'
 export * from './deprecated.ts'
-export { cutText, quoted } from './text/text.ts'
+export { cutText, quoted, shellWord } from './text/text.ts'
 /** @internal */
 export { linesOf, typedText } from './text/typed-text.ts'
 export * from './schemas/index.ts'

@@ -1,5 +1,6 @@
 import { ERROR_TABLE } from '@meridian/protocol'
 import type { RetryClass } from '@meridian/protocol'
+import { shellWord } from '@meridian/topology'
 import type { ErrorCode } from '@meridian/topology'
 
 const BY_CODE: Partial<Record<ErrorCode, string>> = {
@@ -49,10 +50,6 @@ export function withData(text: string, data: string | undefined): string {
     () => `meridian --data ${shellWord(data)} `,
   )
 }
-
-/** Quoted for a shell, if it needs that. */
-export const shellWord = (text: string): string =>
-  /^[\w./:@%+,=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 
 /** As `withData`, for `--context`. */
 export function withContext(text: string, name: string | undefined): string {

@@ -11,7 +11,7 @@ import {
 } from '@meridian/global'
 import type { AccessRecord, BackupPlaceRecord } from '@meridian/global'
 import { ReadTierResponse } from '@meridian/protocol'
-import { decodeSettings, DRAIN_PREFIX, messageOf, SETTINGS_KEY, TOPOLOGY_KEY } from '@meridian/topology'
+import { decodeSettings, DRAIN_PREFIX, messageOf, SETTINGS_KEY, shellWord, TOPOLOGY_KEY } from '@meridian/topology'
 import { readPart } from './part.ts'
 import { recordsOf } from './restore-backup.ts'
 import type { Records, RestoreOptions } from './restore-backup.ts'
@@ -123,6 +123,4 @@ function roleCommands({ roles, issuer, secondPerson, grants }: AccessRecord): re
 
 /** People paste these lines into a shell. */
 const command = (...words: readonly string[]): string =>
-  ['meridian', ...words.map((word) => (/^[\w@:./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`))].join(
-    ' ',
-  )
+  ['meridian', ...words].map(shellWord).join(' ')

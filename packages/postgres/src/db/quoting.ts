@@ -34,6 +34,3 @@ function withoutNul(text: string): string {
   if (text.includes('\0')) throw new MeridianError('INVALID_ARGUMENT', 'PostgreSQL allows no NUL in a name or a text')
   return text
 }
-
-/** Quotes a name for a command that the user will paste into a shell. */
-export const shellWord = (text: string): string => (/^[\w.]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`)

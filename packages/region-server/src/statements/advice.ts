@@ -2,6 +2,7 @@
 // schema, each with its command. The dry run of a move and `meridian tax statements` both print it.
 
 import type { Remedy, SchemaAdvice } from '@meridian/protocol'
+import { shellWord } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 
 interface Advised {
@@ -9,8 +10,6 @@ interface Advised {
   readonly calls: number
   readonly remedies: Remedy[]
 }
-
-const shellWord = (word: string): string => (/^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)
 
 function wordsOf({ tables, sql, child }: Remedy, keyspace: KeyspaceName): string[] | undefined {
   if (tables.length > 0) return ['kind', keyspace, ...tables.map(({ name }) => name), '--to', 'directory']

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { regionId } from '../ids.ts'
-import { cutText, quoted } from './text.ts'
+import { cutText, quoted, shellWord } from './text.ts'
 
 it.each([
   ['abc', 5, 'abc'],
@@ -17,3 +17,11 @@ it('a long text is quoted in part, so that the advice after it is read', () => {
   expect(quoted('a\0')).toBe('"a\\u0000"')
   expect(() => regionId(`a${'😀'.repeat(600)}`)).toThrow(`"a${'😀'.repeat(39)}…" is no region id: lower-case`)
 })
+
+it.each([
+  ['billing.order-lines', 'billing.order-lines'],
+  ['--to=shop/42', '--to=shop/42'],
+  ['', "''"],
+  ['=ls', "'=ls'"],
+  ["it's $HOME", String.raw`'it'\''s $HOME'`],
+])('gives a shell the word %j as %s', (word, written) => expect(shellWord(word)).toBe(written))

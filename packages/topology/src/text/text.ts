@@ -14,3 +14,7 @@ export function cutText(text: string, length: number): string {
 export function quoted(text: string): string {
   return JSON.stringify(text.length > QUOTED_CHARS_MAX ? `${cutText(text, QUOTED_CHARS_MAX)}…` : text)
 }
+
+/** Quotes a word for a command that the user will paste into a shell, if it needs that. zsh expands a leading `=`. */
+export const shellWord = (text: string): string =>
+  /^(?!=)[\w./:@%+,=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`

@@ -11,9 +11,8 @@ import {
   withChoices,
 } from '@meridian/postgres'
 import type { ClaimState, Database } from '@meridian/postgres'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, shellWord } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
-import { shellWord } from '../../program/advice.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'

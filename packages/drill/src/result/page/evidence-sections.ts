@@ -1,6 +1,7 @@
 import type { Verdict } from '@meridian/history/checkers'
 import { markup, table } from '@meridian/tax/page'
 import type { Markup, MarkupPart } from '@meridian/tax/page'
+import { shellWord } from '@meridian/topology'
 import type { DrillResult, StepResult } from '../drill-result.ts'
 import { baselineWarnings, changeText, countText, sentence, timeText } from '../words.ts'
 import { atText, figures, longSection, mark, note, section, words } from './parts.ts'
@@ -80,10 +81,6 @@ export function changesSection({ changes }: DrillResult): Markup | null {
   )
 }
 
-/** As a POSIX shell reads it. */
-const quoted = (argument: string): string =>
-  /^[\w@%+=:,./-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", `'\\''`)}'`
-
 export const startText = ({ startedAt }: DrillResult['run']): string =>
   startedAt.replace(/^(.{10})T(.{8})(\.\d+)?Z$/, '$1 $2 UTC')
 
@@ -102,7 +99,7 @@ export function runSection({ run, drill, probed }: DrillResult): Markup {
     ],
     [
       'To repeat it',
-      markup`<code>${[...(run.command[0] === 'meridian' ? [] : ['meridian']), ...run.command].map(quoted).join(' ')}</code>`,
+      markup`<code>${[...(run.command[0] === 'meridian' ? [] : ['meridian']), ...run.command].map(shellWord).join(' ')}</code>`,
     ],
   ]
   const lines = ['Run by', 'Reviewed by'].map(

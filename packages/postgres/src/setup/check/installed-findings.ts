@@ -1,6 +1,7 @@
+import { shellWord } from '@meridian/topology'
 import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
-import { formatTable, shellWord } from '../../db/quoting.ts'
+import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { viaColumns } from '../../db/tables-file.ts'
 import type { DirectoryTable, Tables } from '../../db/tables-file.ts'

@@ -1,6 +1,7 @@
+import { shellWord } from '@meridian/topology'
 import { rows } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
-import { formatTable, quoteTable, shellWord } from '../../../db/quoting.ts'
+import { formatTable, quoteTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { viaColumns, viaOf } from '../../../db/tables-file.ts'
 import type { DirectoryTable, ShardedTable, Tables } from '../../../db/tables-file.ts'
