@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { answer, api } from '../api/client.ts'
 import type { Schemas } from '../api/client.ts'
 import { useQuery } from '../api/use-query.ts'
-import { href, manualHref } from '../route.ts'
+import { manualHref } from '../route.ts'
 import { tenantKeyspaces } from '../state/tenants.ts'
 import { CommandLine } from '../ui/command.tsx'
 import { count, counted, duration, roughly, sentence } from '../ui/format.ts'
@@ -12,6 +12,7 @@ import { RegionName } from '../ui/region-name.tsx'
 import { Badge, Empty, Loaded, Notice } from '../ui/status.tsx'
 import { Table } from '../ui/table.tsx'
 import type { Column } from '../ui/table.tsx'
+import { KeyspaceChoice } from './tenants/tenant-parts.tsx'
 
 const LISTED_MAX = 100
 const EVERY_MS = 10_000
@@ -62,8 +63,7 @@ const COLUMNS: Column<Schemas['Crossing']>[] = [
 
 /** The statements that cross the WAN or are refused, as `meridian tax statements` lists them. */
 export function StatementsScreen({ keyspace: named }: { readonly keyspace: string | undefined }): JSX.Element {
-  const keyspaces = tenantKeyspaces()
-  const keyspace = named ?? keyspaces[0]
+  const keyspace = named ?? tenantKeyspaces()[0]
   if (keyspace === undefined) return <Page title="No statements" lead="This server knows no keyspace on PostgreSQL." />
   return (
     <Page
@@ -75,15 +75,7 @@ export function StatementsScreen({ keyspace: named }: { readonly keyspace: strin
         </>
       }
     >
-      {keyspaces.length > 1 && (
-        <nav class="segments tenant-keyspaces" aria-label="Keyspace">
-          {keyspaces.map((each) => (
-            <Link key={each} href={href(['statements', each])} aria-current={each === keyspace ? 'true' : undefined}>
-              {each}
-            </Link>
-          ))}
-        </nav>
-      )}
+      <KeyspaceChoice screen="statements" current={keyspace} />
       <Crossings keyspace={keyspace} />
     </Page>
   )

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import type { Schemas } from '../../api/client.ts'
-import { tenantHref } from '../../route.ts'
+import { href, tenantHref } from '../../route.ts'
+import { tenantKeyspaces } from '../../state/tenants.ts'
 import { counted, duration, figure, sentence } from '../../ui/format.ts'
 import { Link } from '../../ui/link.tsx'
 import { RegionName } from '../../ui/region-name.tsx'
@@ -8,6 +9,21 @@ import { Badge, Notice } from '../../ui/status.tsx'
 import { tenantText } from '../../ui/tenant-text.ts'
 
 export const UNKNOWN = <span class="hint">not known</span>
+
+/** Links to the same screen of each keyspace, if there are several. */
+export function KeyspaceChoice({ screen, current }: { readonly screen: string; readonly current: string }): JSX.Element | null {
+  const keyspaces = tenantKeyspaces()
+  if (keyspaces.length <= 1) return null
+  return (
+    <nav class="segments tenant-keyspaces" aria-label="Keyspace">
+      {keyspaces.map((each) => (
+        <Link key={each} href={href([screen, each])} aria-current={each === current ? 'true' : undefined}>
+          {each}
+        </Link>
+      ))}
+    </nav>
+  )
+}
 
 export function TenantLink({ keyspace, tenant }: { readonly keyspace: string; readonly tenant: string }): JSX.Element {
   const text = tenantText(tenant)

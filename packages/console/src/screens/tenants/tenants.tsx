@@ -17,7 +17,7 @@ import { outText } from '../outages/outage-words.ts'
 import { Home } from './home.tsx'
 import { WindowChoice } from './tax-parts.tsx'
 import { Taxed } from './taxed.tsx'
-import { bytesText, rowsText, ruleText, Standbys, TenantLink, Unasked, UNKNOWN } from './tenant-parts.tsx'
+import { bytesText, KeyspaceChoice, rowsText, ruleText, Standbys, TenantLink, Unasked, UNKNOWN } from './tenant-parts.tsx'
 
 const PAGE_SIZE = 25
 /** Each call counts rows in the databases. */
@@ -30,8 +30,7 @@ const ORDERS = [
 ] as const
 
 export function TenantsScreen({ keyspace: named }: { readonly keyspace: string | undefined }): JSX.Element {
-  const keyspaces = tenantKeyspaces()
-  const keyspace = named ?? keyspaces[0]
+  const keyspace = named ?? tenantKeyspaces()[0]
   if (keyspace === undefined)
     return (
       <Page
@@ -64,15 +63,7 @@ export function TenantsScreen({ keyspace: named }: { readonly keyspace: string |
       lead="Each has one owner, the region that writes its rows."
       actions={<Find keyspace={keyspace} />}
     >
-      {keyspaces.length > 1 && (
-        <nav class="segments tenant-keyspaces" aria-label="Keyspace">
-          {keyspaces.map((each) => (
-            <Link key={each} href={href(['tenants', each])} aria-current={each === keyspace ? 'true' : undefined}>
-              {each}
-            </Link>
-          ))}
-        </nav>
-      )}
+      <KeyspaceChoice screen="tenants" current={keyspace} />
       <Card title="Tenants" hint={order.hint}>
         <div class="actions tenant-choices">
           {orders}
