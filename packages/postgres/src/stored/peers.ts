@@ -1,4 +1,4 @@
-import { InterruptibleSleep } from '@meridian/loop'
+import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { getOrInsert, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
@@ -108,14 +108,15 @@ export class Peer {
     this.#sleep.interrupt()
   }
 
-  /** The result of a poll that begins after this call. Undefined if `signal` aborts first, or the result is discarded. */
+  /**
+   * The result of a poll that begins after this call. Undefined if the result is discarded.
+   *
+   * @throws the reason of `signal`
+   */
   pollAgain(signal: AbortSignal): Promise<Peer['state']> {
-    signal.throwIfAborted()
-    return new Promise((resolve) => {
-      signal.addEventListener('abort', () => resolve(undefined), { once: true })
-      this.#waiting.push(resolve)
-      this.wake()
-    })
+    const polled = new Promise<Peer['state']>((resolve) => this.#waiting.push(resolve))
+    this.wake()
+    return unlessAborted(polled, signal)
   }
 
   async run(signal: AbortSignal): Promise<void> {

@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events'
 import { silentLogger, systemClock } from '@meridian/loop'
 import { EVERY_KEY, nodeId, parseShardId } from '@meridian/topology'
 import { expect, it } from 'vitest'
@@ -57,6 +58,13 @@ it('deletes no rows if a database that vouched for them has restarted since the 
   const current = await plan()
   await current()
   expect(await count()).toBe(0)
+
+  const caller = new AbortController()
+  await peer.pollAgain(caller.signal)
+  expect(getEventListeners(caller.signal, 'abort')).toEqual([])
+  const waiting = peer.pollAgain(caller.signal)
+  caller.abort(new Error('given up'))
+  await expect(waiting).rejects.toThrow('given up')
   end.abort()
   await polling
 })
