@@ -128,23 +128,15 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   const isIncluded =
     ownership !== undefined && includes(ownership, was) && (isKnown || ownership.history[was.node]?.boot === was.boot)
   const isHeld = isIncluded || isHeldElsewhere(facts, was, copy)
+  const isUnheld = isHeld === false
+  if (isUnheld && isHeldElsewhere(facts, was, copy, isKnownOrPromoted) === false) return [keepWhole(facts, copy, ownership)]
   // Rows that are known to differ must be compared with an owner's first, whatever the positions say.
-  if (isHeld === false || (was.differs === true && ownership === undefined)) {
-    const peerAt = ownership && presentPosition(facts, ownership)
-    const keep: Step = {
-      kind: 'note-unlisted',
-      on: copy,
-      copy,
-      successor: ownership,
-      why: RESTORED,
-      keeps: true,
-      peerAt,
-    }
-    if (isHeld === false && isHeldElsewhere(facts, was, copy, isKnownOrPromoted) === false) return [keep]
+  if (isUnheld || was.differs === true) {
     if (ownership !== undefined) return [saveBeside(facts, copy, ownership, undefined)]
     // A new owner saves its differing rows when it fetches the range. Any other database waits for an owner to compare
     // with, and keeps its rows if none appears, as after the deletion of the keyspace.
-    return overlapping(facts.assignments, copy).length > 0 ? [] : [{ ...keep, afterMs: facts.limits.deleteAfterMs }]
+    if (overlapping(facts.assignments, copy).length > 0) return []
+    return [{ ...keepWhole(facts, copy, undefined), afterMs: facts.limits.deleteAfterMs }]
   }
   if (ownership === undefined) return []
   // The writer owns the range again, but began with a copy that lacks its own earlier writes. Its list of lost
@@ -157,7 +149,7 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   // owner.
   const { node, boot, lsn = Infinity } = ownership.position
   const mayBeAhead = was.doubted === true && was.node === node && was.boot !== boot && (was.lsn ?? 0) > lsn
-  if (was.differs || skipsOwnOwnership || mayBeAhead || (was.node === facts.self && !isIncluded))
+  if (skipsOwnOwnership || mayBeAhead || (was.node === facts.self && !isIncluded))
     return [saveBeside(facts, copy, ownership, undefined)]
   if (isHeld === undefined) {
     const isBeingRead = isKnown
@@ -191,6 +183,12 @@ export function retiredHolders(facts: Facts, copy: VoidCopy): Ownership[] {
 /** The position of a running ownership at its owner's last heartbeat. */
 const presentPosition = (facts: Facts, ownership: Ownership): Position =>
   positionOf(peerState(facts, ownership.position.node) ?? facts.local, ownership)
+
+/** The step that keeps a void copy in its tables, and reports it in the quarantine. */
+function keepWhole(facts: Facts, copy: VoidCopy, ownership: Ownership | undefined): Step {
+  const peerAt = ownership && presentPosition(facts, ownership)
+  return { kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: true, peerAt }
+}
 
 /**
  * The step that compares a void copy with the owner's rows, and saves those that differ in the quarantine.
