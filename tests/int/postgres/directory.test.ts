@@ -87,7 +87,9 @@ it('names the directory tables and their columns, before and after a restriction
   const polymorphic = /may belong to restricted tenants, .*: stars.target_id$/m
   expect(forecast.warnings).toContainEqual(expect.stringMatching(polymorphic))
   const nullable = /once an UPDATE at the home gives it a NULL tenant or a global parent: carts, coupons, items$/m
-  expect(await regions.command('tenant restrict shop/60 --to us --dry-run --json', [0, 6]).then(JSON.parse)).toMatchObject({
+  expect(
+    await regions.command('tenant restrict shop/60 --to us --dry-run --json', [0, 6]).then(JSON.parse),
+  ).toMatchObject({
     warnings: expect.arrayContaining([expect.stringMatching(nullable)]),
   })
   await restrictTenants(regions, { us: 60, eu: 61 })
@@ -157,7 +159,9 @@ it('does not call the parent of a child missing if only another region has it', 
   // A child may still come before its parent, without a search.
   const searches = () => regions.us.sql(`select pg_sequence_last_value('meridian.check_tickets')`)
   const before = await searches()
-  await direct.query(`set local meridian.key = '60'; insert into coupons values (2, 62); insert into carts values (62, 60)`)
+  await direct.query(
+    `set local meridian.key = '60'; insert into coupons values (2, 62); insert into carts values (62, 60)`,
+  )
   expect(await searches()).toEqual(before)
   await regions.us.sql('delete from coupons; delete from items; delete from carts')
   await regions.eu.sql('delete from items where tenant = 61; delete from carts where tenant = 61')

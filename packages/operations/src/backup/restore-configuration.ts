@@ -122,5 +122,4 @@ function roleCommands({ roles, issuer, secondPerson, grants }: AccessRecord): re
 }
 
 /** People paste these lines into a shell. */
-const command = (...words: readonly string[]): string =>
-  ['meridian', ...words].map(shellWord).join(' ')
+const command = (...words: readonly string[]): string => ['meridian', ...words].map(shellWord).join(' ')

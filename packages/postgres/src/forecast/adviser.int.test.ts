@@ -131,7 +131,9 @@ it('advises no directory table for a refused statement that locks it', async () 
   const refused = { outcome: 'refused', reason: 'no-complete-copy', why: '' } as const
   seen.cross(analyze('select from posts where id in (7, 8) for update'), refused)
   await seen.advise()
-  expect(seen.crossings()).toMatchObject([{ remedies: [{ kind: 'other', text: expect.stringMatching(/several owners/) }] }])
+  expect(seen.crossings()).toMatchObject([
+    { remedies: [{ kind: 'other', text: expect.stringMatching(/several owners/) }] },
+  ])
 })
 
 it('counts the cursors that a driver numbers as one statement', () => {

@@ -268,7 +268,6 @@ export class SeenStatements {
       Object.assign(entry, { calls: 0, totalMs: 0, lastMs: this.#nowMs(), remedies: [] })
       return
     }
-    entry.remedies =
-      now && isAboutRows(cause, now) ? await adviser.remediesFor(now, cause) : [remedyByCause(cause)]
+    entry.remedies = now && isAboutRows(cause, now) ? await adviser.remediesFor(now, cause) : [remedyByCause(cause)]
   }
 }

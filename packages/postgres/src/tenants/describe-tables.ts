@@ -33,9 +33,7 @@ export async function describeTables(
   return {
     tables: { global: named(true), nullable: named(false) },
     polymorphic: found.flatMap((table) => {
-      const column = table.isGlobal
-        ? polymorphicColumn(table.columns)
-        : undefined
+      const column = table.isGlobal ? polymorphicColumn(table.columns) : undefined
       return column === undefined ? [] : `${formatTable(table)}.${column}`
     }),
     unlisted: (await unlistedTables(db, await readInstallation(db))).slice(0, UNLISTED_MAX).map(formatTable),

@@ -76,7 +76,9 @@ async function claimNotes({ keyspace, forbidden, ask }: Exposed, wanted: 'all' |
     if (indexes.length === 0) return []
     const more = wanted === 'all' ? 0 : indexes.length - NAMED_MAX
     const named =
-      more > 0 ? `${indexes.slice(0, NAMED_MAX).join(', ')}, and ${more} more, which ${command} lists` : indexes.join(', ')
+      more > 0
+        ? `${indexes.slice(0, NAMED_MAX).join(', ')}, and ${more} more, which ${command} lists`
+        : indexes.join(', ')
     return [
       `Claims keep hashes of restricted tenants' values in ${forbidden}, for these unique indexes of ${keyspace}: ${named}. To end that: ${command} --exempt INDEX`,
     ]

@@ -2,7 +2,12 @@ import { expect, it } from 'vitest'
 import { answeringServer } from '../../test/answering-server.ts'
 import { brokenBy } from './broken-statements.ts'
 
-const remedy = (text, ...tables) => ({ kind: '', text, tables: tables.map((name) => ({ name, columns: ['id'] })), sql: '' })
+const remedy = (text, ...tables) => ({
+  kind: '',
+  text,
+  tables: tables.map((name) => ({ name, columns: ['id'] })),
+  sql: '',
+})
 const CONDITION = remedy('Add a condition.')
 const MEMBERS = remedy('Make members a directory table.', 'members')
 const statement = (text, remedies, route = 'forwarded') => ({

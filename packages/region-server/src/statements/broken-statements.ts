@@ -46,7 +46,9 @@ function linesOf(fate: string, statements: readonly BrokenStatement[], limit = S
     return lineOf(fate, { ...first, region, remedies, calls: alike.reduce((sum, { calls }) => sum + calls, 0) })
   })
   const more = groups.length - limit
-  return more > 0 ? [...lines, `and ${counted(more, 'rarer statement')}${isInJson ? ', which --json lists' : ''}`] : lines
+  return more > 0
+    ? [...lines, `and ${counted(more, 'rarer statement')}${isInJson ? ', which --json lists' : ''}`]
+    : lines
 }
 
 /** The statements as the response lists them, and three kinds of warnings. */

@@ -11,7 +11,13 @@ import { tenantText } from '../../ui/tenant-text.ts'
 export const UNKNOWN = <span class="hint">not known</span>
 
 /** Links to the same screen of each keyspace, if there are several. */
-export function KeyspaceChoice({ screen, current }: { readonly screen: string; readonly current: string }): JSX.Element | null {
+export function KeyspaceChoice({
+  screen,
+  current,
+}: {
+  readonly screen: string
+  readonly current: string
+}): JSX.Element | null {
   const keyspaces = tenantKeyspaces()
   if (keyspaces.length <= 1) return null
   return (

@@ -17,7 +17,16 @@ import { outText } from '../outages/outage-words.ts'
 import { Home } from './home.tsx'
 import { WindowChoice } from './tax-parts.tsx'
 import { Taxed } from './taxed.tsx'
-import { bytesText, KeyspaceChoice, rowsText, ruleText, Standbys, TenantLink, Unasked, UNKNOWN } from './tenant-parts.tsx'
+import {
+  bytesText,
+  KeyspaceChoice,
+  rowsText,
+  ruleText,
+  Standbys,
+  TenantLink,
+  Unasked,
+  UNKNOWN,
+} from './tenant-parts.tsx'
 
 const PAGE_SIZE = 25
 /** Each call counts rows in the databases. */

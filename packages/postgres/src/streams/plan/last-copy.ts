@@ -129,7 +129,8 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
     ownership !== undefined && includes(ownership, was) && (isKnown || ownership.history[was.node]?.boot === was.boot)
   const isHeld = isIncluded || isHeldElsewhere(facts, was, copy)
   const isUnheld = isHeld === false
-  if (isUnheld && isHeldElsewhere(facts, was, copy, isKnownOrPromoted) === false) return [keepWhole(facts, copy, ownership)]
+  if (isUnheld && isHeldElsewhere(facts, was, copy, isKnownOrPromoted) === false)
+    return [keepWhole(facts, copy, ownership)]
   // Rows that are known to differ must be compared with an owner's first, whatever the positions say.
   if (isUnheld || was.differs === true) {
     if (ownership !== undefined) return [saveBeside(facts, copy, ownership, undefined)]
