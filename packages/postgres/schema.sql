@@ -2008,6 +2008,10 @@ begin
     if wanted is null then key := link.name; end if;
     continue when is_null;
     is_loose := false;
+    if is_found is null and tg_when = 'BEFORE' then
+      theirs := meridian.tenant_of_absent_parent(root, link.name, tg_op = 'INSERT', old, new);
+      is_found := theirs is not null;
+    end if;
     if is_found then has_parent := true; else missing := link.name; end if;
     if theirs <> wanted collate "C" then rival := link.name; end if;
     wanted := coalesce(wanted, theirs);
@@ -2141,6 +2145,10 @@ begin
     if wanted is null then key := link.name; end if;
     continue when is_null;
     is_loose := false;
+    if is_found is null and tg_when = 'BEFORE' then
+      theirs := meridian.tenant_of_absent_parent(root, link.name, tg_op = 'INSERT', old, new);
+      is_found := theirs is not null;
+    end if;
     if is_found then has_parent := true; else missing := link.name; end if;
     if theirs <> wanted collate "C" then rival := link.name; end if;
     wanted := coalesce(wanted, theirs);
@@ -2699,7 +2707,7 @@ begin
   return query select conname, own, format('select jsonb_object(%L::text[], array[%s])', own, texts),
       format('select true, p.%I::text from %s p where %s', referenced.tenant_column, confrelid::regclass, matches)
     from pg_constraint fk
-      join meridian.listed_table child on child.relation = conrelid and child.tenant_column = ''
+      join meridian.listed_table child on child.relation = conrelid and conrelid = root
         and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
       join meridian.listed_table referenced on referenced.relation = coalesce(pg_partition_root(confrelid), confrelid)
         and referenced.tenant_column <> '',
@@ -2708,7 +2716,7 @@ begin
             format_type(c.atttypid, c.atttypmod)), ' and ') as matches
         from unnest(conkey, confkey, conpfeqop) u (ours, theirs, equals) join pg_operator o on o.oid = equals
           join pg_attribute c on (c.attrelid, c.attnum) = (conrelid, ours) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)) parts
-    where conrelid = root order by fk.oid;
+    order by fk.oid;
 end $_$;
 
 CREATE FUNCTION meridian.lead_children() RETURNS trigger
@@ -3223,7 +3231,8 @@ begin
   for r in select lookup, change -> 'new' as image
       from (select format('%I.%I', change ->> 'schema', change ->> 'table')::regclass as root, array_agg(change) as some from jsonb_array_elements(changes) change
             where change -> 'new' <> 'null' group by 1) written, meridian.keys_to_tenants(root), unnest(written.some) change
-      where exists (select from unnest(columns) c where change -> 'new' -> c is distinct from change -> 'old' -> c) loop
+      where root in (select relation from meridian.listed_table where tenant_column = '')
+        and exists (select from unnest(columns) c where change -> 'new' -> c is distinct from change -> 'old' -> c) loop
     execute r.lookup into is_here, tenant using r.image;
     if tenant is not null then places := places || hashtext(tenant collate "C")::bigint * 2147483648 + pg_current_xact_id()::text::bigint % 2147483648; end if;
   end loop;
@@ -4643,6 +4652,39 @@ begin
   insert into meridian.signal select '{}', news || jsonb_build_object('ids', ids) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 exception when lock_not_available or undefined_table then null;
+end $$;
+
+CREATE FUNCTION meridian.tenant_of_absent_parent(root regclass, key_name name, is_insert boolean, was anyelement, becomes anyelement) RETURNS text
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  query text;
+  key jsonb;
+  old_key jsonb;
+  tenant text;
+begin
+  if current_setting('meridian.migrating', true) = 'on' or meridian.coverage() ->> 'state' in ('owner', 'complete') then return null; end if;
+  if is_insert and exists (select from pg_constraint where conrelid = root and conname = key_name and condeferrable) then return null; end if;
+  select image into query from meridian.keys_to_tenants(root) where name = key_name;
+  if not found then return null; end if;
+  execute query into key using becomes;
+  if not is_insert then execute query into old_key using was; end if;
+  if old_key = key then return null; end if;
+  tenant := meridian.ask_for_parent(root, key_name, key);
+  -- A parent in this database is too new for the snapshot, so the foreign key decides.
+  return case when not meridian.owns(tenant::bigint) then tenant end;
 end $$;
 
 CREATE FUNCTION meridian.tenant_of_parent(question jsonb) RETURNS text

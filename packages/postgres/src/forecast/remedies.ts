@@ -49,7 +49,13 @@ const OF_ROWS: ReadonlySet<string> = new Set([
 ])
 
 /** These have the same cause if the statement may reach any tenant. */
-const OF_OWNER: ReadonlySet<string> = new Set(['one-owner', 'writes-tenant', 'owner-must-run', 'no-local-copy', 'needs-tenant-copies'])
+const OF_OWNER: ReadonlySet<string> = new Set([
+  'one-owner',
+  'writes-tenant',
+  'owner-must-run',
+  'no-local-copy',
+  'needs-tenant-copies',
+])
 
 /** Whether the remedy for a need, route or refusal of this name depends on the statement's conditions. */
 export const isAboutRows = (cause: string, { touches, reach, unproven }: StatementAnalysis): boolean =>
@@ -62,7 +68,8 @@ const OTHERS: Readonly<Record<string, string>> = {
   'writes-tenant': AT_OWNER,
   'owner-must-run': AT_OWNER,
   'no-local-copy': AT_OWNER,
-  'needs-tenant-copies': 'Each call waits for a round trip. If it is frequent, keep its tenants in one region, or make its tables directory tables.',
+  'needs-tenant-copies':
+    'Each call waits for a round trip. If it is frequent, keep its tenants in one region, or make its tables directory tables.',
   'late-local-copy': 'See meridian status for the lag of the copy, or allow older rows with meridian.max_age.',
   'takes-turn': 'Run a worker in each region, so that it finds its work there.',
   'writes-global-rows': AT_HOME,
