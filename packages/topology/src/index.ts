@@ -380,6 +380,7 @@ export type { DeletedKeyspace } from './ranges/deleted-keyspace.ts'
 export { DELETED_PREFIX, deletedKey, FAULT_KEY, JOB_PREFIX, jobKey } from './records/records.ts'
 export { textsByName } from './records/json-record.ts'
 export { checkClusterVersion, DELETE_KEYSPACE_VERSION } from './release.ts'
+/** @internal */
 export { birthOf, shardCreatedMs } from './ranges/shard-births.ts'
 export { losslessSince, mayLackWritesOf } from './ranges/lossless.ts'
 export { getOrInsert } from './get-or-insert.ts'
@@ -387,7 +388,9 @@ export { durationMs } from './text/duration-text.ts'
 export { wallMsIn } from './text/time-text.ts'
 export { jsonText } from './text/json-text.ts'
 export * from './deprecated.ts'
-export { cutText, quoted, shellWord } from './text/text.ts'
+export { cutText, quoted } from './text/text.ts'
+/** @internal */
+export { shellWord } from './text/text.ts'
 /** @internal */
 export { linesOf, typedText } from './text/typed-text.ts'
 export * from './schemas/index.ts'
