@@ -35,6 +35,8 @@ export type { LoadChange, LoadPorts } from './load/load-keeper.ts'
 export { copyingShards, copyProgress } from './replica-move/copies.ts'
 export { PositionSurvey } from './replica-move/position-survey.ts'
 export type { PositionSurveyOptions } from './replica-move/position-survey.ts'
+/** @internal */
 export { StaleLeaders } from './node-leases/stale-leaders.ts'
+/** @internal */
 export type { StaleLeader } from './node-leases/stale-leaders.ts'
 export * from './deprecated.ts'
