@@ -19,6 +19,8 @@ export const MEMBERSHIP_LIMITS = {
   renewalCallMs: 4_000,
   /** So long a node that is behind waits for a stream that has not opened. */
   streamOpenMs: 1_000,
+  /** So long a node that is behind waits for a stream that has opened, but brings nothing. */
+  streamSilentMs: 8_000,
   /** So long a node that reconnects to a large region waits for one server, and then stays with it. */
   reconnectCallMs: 10_000,
   /** How long a node that stops tries to tell its region. */

@@ -15,7 +15,7 @@ const [HOME = '', SECOND = '', THIRD = ''] = serversFor('n1', SERVERS)
 const LED = { rangeId: rangeId(1), generation: generation(1) }
 
 /** A node that leads one range, and three servers that answer as the test says. */
-function world(leasesOnDemand = false) {
+function world(leasesOnDemand = false, keepsRegionLeases = false) {
   const clock = new ManualClock()
   const region = {
     silent: new Set<string>(),
@@ -114,6 +114,7 @@ function world(leasesOnDemand = false) {
     probe: () => Promise.resolve(),
     nodeLease,
     leasesOnDemand,
+    keepsRegionLeases,
     regionLeases,
     guard: { jumps: 0, cleared: () => true },
     ledPairs: () => [LED],
@@ -199,6 +200,16 @@ test.each([
   expect(nodeLease.check(clock.nowMs())).toBe(true)
 })
 
+test('a database in a large region keeps its region lease if the servers are back just in time', async () => {
+  const { region, pass } = world(false, true)
+  region.reconnectSpreadMs = 5000
+  await pass(1000)
+  region.stopped = new Set(SERVERS)
+  expect(await pass(7000)).toMatchObject({ held: true, isLeased: false })
+  region.stopped.clear()
+  expect(await pass(5000)).toMatchObject({ held: true })
+})
+
 test.each([
   [[], [HOME]],
   [[HOME], [HOME, SECOND]],
@@ -229,6 +240,20 @@ test.each([0, 700, 1400, 2100])(
     expect(region.watched).toBe(SECOND)
   },
 )
+
+test('a node that is behind leaves a stream that brings nothing, but not at once', async () => {
+  const { region, pass } = world()
+  region.assignments.resolve(7n)
+  await pass(5000)
+  Object.assign(region, { awaited: 9n, assignments: Promise.withResolvers() })
+  await pass(8000)
+  expect(region.watched).toBe(HOME)
+  await pass(5000)
+  expect(region.watched).toBe(SECOND)
+  region.assignments.resolve(9n)
+  await pass(1000)
+  expect(await pass(10_000)).toMatchObject({ isLeased: true })
+})
 
 test('the stream stays with a server that only lacks a controller', async () => {
   const { region, clock, pass } = world()

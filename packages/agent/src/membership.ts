@@ -392,6 +392,7 @@ export class Membership {
         else if (awaited.revision > this.#appliedRevision) {
           // Only the assignments help. Quick retries of thousands of nodes would keep the server from sending them.
           this.#awaitedRevision = awaited.revision
+          servers.noteBehind()
           using paused = new LinkedAbort(signal)
           clock.sleep(MEMBERSHIP_LIMITS.streamOpenMs, paused.signal).then(
             () => servers.followRenewals(),
@@ -407,8 +408,9 @@ export class Membership {
 
   /** A node retries quickly while it has a lease to lose, or a connection. Only the handshakes of a large region need spreading. */
   async #beforeRetry(servers: ServerChoice, failures: number, signal: AbortSignal): Promise<void> {
-    const { nodeId, clock, random, nodeLease } = this.#options
-    const [api, spreadMs] = [servers.renewals, this.#reconnectSpreadMs]
+    const { nodeId, clock, random, nodeLease, keepsRegionLeases = false } = this.#options
+    // A database writes until its region lease ends, which can be long after the node lease. A pause would hold up its confirmations.
+    const [api, spreadMs] = [servers.renewals, keepsRegionLeases ? 0 : this.#reconnectSpreadMs]
     if (spreadMs === 0 || nodeLease.check(clock.nowMs()) || api.isConnected) {
       // The server to which it has reconnected may reach no controller.
       api.holdOff(0)

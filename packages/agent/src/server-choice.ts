@@ -27,6 +27,8 @@ export class ServerChoice {
   #isHeard = false
   /** When `checkStream` last asked the server of the stream. */
   #checkedMs = -Infinity
+  /** Since when the node is refused as behind, without a message on the present stream. */
+  #behindMs: number | undefined
 
   constructor(options: ServerChoiceOptions) {
     this.#options = options
@@ -53,6 +55,7 @@ export class ServerChoice {
     const heard = (): void => {
       if (!this.#isHeard) this.renewals.use(address)
       this.#isHeard = true
+      this.#behindMs = undefined
       stream.stopRedialling()
     }
     try {
@@ -64,12 +67,28 @@ export class ServerChoice {
       throw error
     } finally {
       this.#isHeard = false
+      this.#behindMs = undefined
     }
   }
 
   /** A stream that has not opened goes to the server that answers the renewals. */
   followRenewals(): void {
     if (!this.#isHeard && this.#stream.address !== this.renewals.address) this.#moveStream(this.renewals.address)
+  }
+
+  /**
+   * Call it when a renewal is refused because the node lacks assignments. A server that is cut off from its store still passes
+   * renewals on, but its streams bring nothing. So the stream goes to the next server after some time.
+   */
+  noteBehind(): void {
+    const nowMs = this.#options.clock.nowMs()
+    this.#behindMs ??= nowMs
+    if (!this.#isHeard || nowMs - this.#behindMs < MEMBERSHIP_LIMITS.streamSilentMs) return
+    this.#behindMs = undefined
+    this.#stream.next()
+    // Otherwise `followRenewals` would bring the stream back during its handshake.
+    this.renewals.use(this.#stream.address)
+    this.#watching.interrupt()
   }
 
   /**

@@ -17,6 +17,7 @@ import { RegionLimits } from '../region-timing.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
 import { decodeRenewals, encodeRenewals, RenewalCounts, UNREADABLE_RENEWALS } from './renewals.ts'
+import { StuckLeaders } from './stuck-leaders.ts'
 
 /** Each answer is a message to send. One commit of a large region has thousands. */
 const ANSWERS_PER_TURN = 256
@@ -78,6 +79,7 @@ export class RenewalBatcher {
   readonly #options: RenewalBatcherOptions
   readonly #slots = new Map<NodeId, Slot>()
   readonly #answering = new Set<Promise<void>>()
+  readonly #stuck: StuckLeaders
   #known: KnownRenewals | undefined
   /** The lease that this controller grants, and since when no controller grants longer ones. */
   #granting: { readonly leaseMs: number; readonly sinceMs: number } | undefined
@@ -88,10 +90,11 @@ export class RenewalBatcher {
 
   constructor(options: RenewalBatcherOptions) {
     this.#options = options
+    this.#stuck = new StuckLeaders(options.view)
   }
 
   /**
-   * @throws MeridianError NODE_EPOCH_STALE, NODE_UNKNOWN; UNAVAILABLE if the node has not applied a removal yet
+   * @throws MeridianError NODE_EPOCH_STALE, NODE_UNKNOWN; UNAVAILABLE if the node has not applied a change yet
    *   (`behind` and `leaseMs` in the details), or if a newer renewal of the node took the slot; OVERLOADED; LEADERSHIP_LOST;
    *   OUTCOME_UNKNOWN
    */
@@ -103,7 +106,12 @@ export class RenewalBatcher {
     signal.throwIfAborted()
     if (this.#closed) throw lost()
     this.#options.onReport(request)
-    const { nodeId } = request
+    const { nodeId, appliedRevision } = request
+    const { clock, log, nodeLeaseMs } = this.#options
+    if (this.#stuck.note(request, clock.nowMs())) {
+      log.warn({ node: nodeId, appliedRevision }, 'a leader applies no assignments, so it counts as silent')
+      throw behindError(request, this.#stuck.missedBy(nodeId), nodeLeaseMs())
+    }
     const waiting = this.#slots.get(nodeId)
     if (waiting === undefined && this.#slots.size >= RegionLimits.renewalsWaitingMax) {
       throw new MeridianError('OVERLOADED', `${RegionLimits.renewalsWaitingMax} renewals wait already.`)
@@ -227,22 +235,8 @@ export class RenewalBatcher {
     const { view } = this.#options
     const stale = staleness(request, view.nodes.get(request.nodeId)?.node)
     if (stale !== undefined) return reject(stale)
-    const behind = this.requiredRevision(request.nodeId)
-    if (request.appliedRevision < behind) {
-      return reject(
-        new MeridianError(
-          'UNAVAILABLE',
-          `Node ${request.nodeId} has applied its assignments up to ${request.appliedRevision}; its lease is extended from ${behind} on.`,
-          {
-            details: {
-              behind: String(behind),
-              applied: String(request.appliedRevision),
-              leaseMs: String(answer.leaseMs),
-            },
-          },
-        ),
-      )
-    }
+    for (const behind of [this.requiredRevision(request.nodeId), this.#stuck.missedBy(request.nodeId)])
+      if (request.appliedRevision < behind) return reject(behindError(request, behind, answer.leaseMs))
     resolve(answer)
   }
 
@@ -291,6 +285,14 @@ function staleness({ nodeId, nodeEpoch }: RenewalRequest, node: NodeRecord | und
     'NODE_EPOCH_STALE',
     `Node epoch ${nodeEpoch} of node ${nodeId} has ended: its newest one is ${node.nodeEpoch}, ${node.status}.`,
     { details: { nodeEpoch: String(node.nodeEpoch), status: node.status } },
+  )
+}
+
+function behindError({ nodeId, appliedRevision }: RenewalRequest, behind: Revision, leaseMs: number): MeridianError {
+  return new MeridianError(
+    'UNAVAILABLE',
+    `Node ${nodeId} has applied its assignments up to ${appliedRevision}; its lease is extended from ${behind} on.`,
+    { details: { behind: String(behind), applied: String(appliedRevision), leaseMs: String(leaseMs) } },
   )
 }
 

@@ -1,5 +1,5 @@
 // Finds nodes that still serve shards under old tokens. For example, a leader gets no assignments any more, and misses the freeze
-// and the thaw of an aborted transfer. It still renews, so it is not replaced, but it gets no lease and its shard takes no writes.
+// and the thaw of an aborted transfer. Its shard takes no writes. `StuckLeaders` replaces it, unless no other node can lead.
 // Only the node itself knows under which tokens it serves, so it is asked.
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
