@@ -26,7 +26,7 @@ export interface RegionTiming extends LargeRegionLimits {
   readonly followGraceMs: number
   /** How long a range must be seen as not followed before its standby page is deleted. */
   readonly unfollowGraceMs: number
-  /** While the brake is on, because too many nodes are silent at once: one of them is declared dead per this time. After nodes have returned, none is for this time. */
+  /** While the brake is on, because too many nodes are silent at once: at most one of them is declared dead per this time. After nodes have returned, none is for this time. */
   readonly slowStartEveryMs: number
   /** A replica move without progress for this long is taken back, if that is still possible. */
   readonly moveDeadlineMs: number

@@ -229,7 +229,7 @@ describe("the health of the server's own region", () => {
       'd1 is down: its 4 replicas move to other nodes, as far as there are enough',
       'd2 is down: its 4 replicas stay there, because half of the nodes are silent or down',
       'n4 is slow: its answer took 2.0 s',
-      '2 nodes fell silent at once: they are declared dead one by one, the next in 2.5 s',
+      '2 nodes fell silent at once: none is declared dead for 2.5 s',
       '2 shards without a write quorum when n3 goes',
     ])
   })

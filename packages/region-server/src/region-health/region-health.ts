@@ -400,7 +400,7 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
     impaired.push(
       impairment(
         'nodes-silent-together',
-        `${silent.length} nodes fell silent at once: they are declared dead one by one, the next in ${formatMs(nextInMs)}`,
+        `${silent.length} nodes fell silent at once: none is declared dead for ${formatMs(nextInMs)}`,
       ),
     )
   }

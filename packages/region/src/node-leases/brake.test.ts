@@ -48,15 +48,15 @@ describe('the brake', () => {
   it('lets one node per ten seconds be declared dead while it is on, and turns off when few are lost', () => {
     let brake = BRAKE_OFF
     const fell: [number, number][] = []
-    let up = 10
+    let up = 11
     for (let nowMs = 0; nowMs <= 60_000; nowMs += 500) {
-      const silent = Math.max(0, up - 5)
+      const silent = Math.max(0, up - 6)
       const [next, given] = look(brake, nowMs, silent, up)
       brake = next
       up -= given.length
       if (given.length > 0) fell.push([nowMs, given.length])
     }
-    // Five of ten are silent: they are declared dead one by one. W_N after the third, two of seven are a normal loss.
+    // Five of eleven are silent: they are declared dead one by one. W_N after the third, two of eight are a normal loss.
     expect(fell).toEqual([
       [10_000, 1],
       [20_000, 1],
@@ -64,6 +64,53 @@ describe('the brake', () => {
       [36_000, 2],
     ])
     expect(brake.on).toBeUndefined()
+  })
+
+  /** How many nodes are declared dead at which time, if `silent` of `total` stay silent. */
+  function verdicts(silent: number, total: number): Record<number, number> {
+    const [all, fell] = [nodes(total), {} as Record<number, number>]
+    for (let [brake, nowMs, dead] = [BRAKE_OFF, 0, 0]; dead < silent && nowMs < 200_000; nowMs += 500) {
+      const left = all.slice(dead, silent)
+      const sight = { nowMs, silent: left, missing: left, up: all.slice(dead), ...TIMES, most: 100 }
+      const [next, given] = braked(brake, sight)
+      brake = next
+      dead += given.length
+      if (given.length > 0) fell[nowMs] = given.length
+    }
+    return fell
+  }
+
+  it.each([
+    [2, 3, { 10_000: 1, 16_000: 1 }],
+    [4, 4, { 10_000: 1, 20_000: 1, 30_000: 1, 36_000: 1 }],
+    [5, 10, { 70_000: 5 }],
+    [250, 500, { 70_000: 100, 70_500: 100, 71_000: 50 }],
+    [99, 500, { 10_000: 1, 20_000: 1, 30_000: 1, 40_000: 1, 50_000: 1, 60_000: 1, 70_000: 93 }],
+  ])('declares all of %i silent nodes among %i dead within 70 s', (silent, total, fell) => {
+    expect(verdicts(silent, total)).toEqual(fell)
+  })
+
+  it('does not take a partition for the loss of a zone when its first node returns', () => {
+    const [cut, up] = [nodes(50, 'a'), [...nodes(50, 'a'), ...nodes(50, 'b')]]
+    const [held] = braked(BRAKE_OFF, { nowMs: 0, silent: cut, missing: cut, up, ...TIMES, most: 32 })
+    const rest = cut.slice(1)
+    expect(braked(held, { nowMs: 30_000, silent: rest, missing: rest, up, ...TIMES, most: 32 })[1]).toEqual([])
+  })
+
+  it('gives the end of a partition a whole grace period, although nodes have returned a minute before', () => {
+    const steps = [
+      [0, 8],
+      [1000, 6],
+      [12_000, 6],
+      [62_000, 1],
+      [71_999, 1],
+    ] as const
+    const brake = steps.reduce((before, [nowMs, silent]) => {
+      const [next, given] = look(before, nowMs, silent, 10)
+      expect(given).toEqual([])
+      return next
+    }, BRAKE_OFF)
+    expect(look(brake, 72_000, 1, 10)[1]).toEqual(['n0'])
   })
 
   it('turns off when the silent nodes come back, and gives the last one ten seconds more', () => {
@@ -76,20 +123,21 @@ describe('the brake', () => {
   })
 
   it('lets nodes that keep coming and going delay a verdict by a minute at most', () => {
-    let [brake] = look(BRAKE_OFF, 0, 6, 10)
+    let [brake] = look(BRAKE_OFF, 0, 6, 20)
     const fell: number[] = []
     for (let nowMs = 1000; nowMs <= 130_000; nowMs += 1000) {
-      const [next, given] = look(brake, nowMs, nowMs % 2000 === 0 ? 6 : 4, 10)
+      const [next, given] = look(brake, nowMs, nowMs % 2000 === 0 ? 6 : 4, 20)
       brake = next
       if (given.length > 0) fell.push(nowMs)
     }
-    expect(fell).toEqual([61_000, 123_000])
+    // By the second, the brake has been on for too long. No further grace period begins.
+    expect(fell.slice(0, 5)).toEqual([61_000, 123_000, 124_000, 125_000, 126_000])
   })
 
-  it('declares no live node dead when a partition of up to 12 s heals, and a dead one within 15 s after the last return', () => {
+  it('declares no live node dead when a partition of up to a minute heals, and a dead one within 15 s after the last return', () => {
     const story = fc.record({
       total: fc.constantFrom(10, 30, 300),
-      cutMs: fc.integer({ min: 4000, max: 12_000 }),
+      cutMs: fc.oneof(fc.integer({ min: 4000, max: 12_000 }), fc.integer({ min: 12_000, max: 60_000 })),
       seed: fc.integer(),
     })
     fc.assert(
@@ -155,7 +203,7 @@ describe('the brake', () => {
     expect(fallen).toBe(370)
   })
 
-  it('never lets more nodes than the limit be declared dead within W_N, except one per ten seconds', () => {
+  it('never lets more nodes than the limit be declared dead within W_N, except one per ten seconds, in its first 70 s', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 60 }),
@@ -173,9 +221,10 @@ describe('the brake', () => {
             silent = Math.max(0, Math.min(up, silent + dies) - returns)
             const [next, given] = look(brake, nowMs, silent, up)
             const before = fell.filter((atMs) => nowMs - atMs < WAIT_MS).length
+            const isBraking = nowMs - (brake.on?.sinceMs ?? nowMs) < 70_000
             brake = next
-            if (given.length > 1) expect(isExcessive(before + given.length, up + before)).toBe(false)
-            if (given.length === 1 && isExcessive(before + 1, up + before)) {
+            if (isBraking && given.length > 1) expect(isExcessive(before + given.length, up + before)).toBe(false)
+            if (isBraking && given.length === 1 && isExcessive(before + 1, up + before)) {
               expect(nowMs - (fell.at(-1) ?? -Infinity)).toBeGreaterThanOrEqual(EVERY_MS)
             }
             for (const _ of given) fell.push(nowMs)

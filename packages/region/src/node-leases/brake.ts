@@ -9,8 +9,8 @@ import type { Recovery } from './recovery.ts'
  * would make the outage worse. The loss of a whole zone is one failure, so its nodes are declared dead together.
  */
 export interface Brake {
-  /** Since when the brake is on, and when the next node may be declared dead. Undefined: the brake is off. */
-  readonly on: { readonly sinceMs: number; readonly nextMs: number } | undefined
+  /** Since when the brake is on, when the next node may be declared dead, and whether it holds a partition. Undefined: it is off. */
+  readonly on: { readonly sinceMs: number; readonly nextMs: number; readonly isHolding?: boolean } | undefined
   /** Nodes that were declared dead within the last W_N, oldest first. */
   readonly fallen: readonly { readonly atMs: number; readonly zone: ZoneId }[]
   /** Set while the brake is on, and during the grace period after it. */
@@ -18,6 +18,14 @@ export interface Brake {
 }
 
 export const BRAKE_OFF: Brake = { on: undefined, fallen: [] }
+
+/**
+ * After this time, ms, the brake lets all silent nodes be declared dead, because it cannot tell them from dead ones. It covers a
+ * partition of a minute, and the time that the first nodes need to return.
+ */
+const BRAKE_MS_MAX = 70_000
+/** Fewer nodes may well be one machine. They are not held, because their small region would fail over a minute later. */
+const HELD_NODES_MIN = 5
 
 export interface ZonedNode {
   readonly nodeId: NodeId
@@ -47,9 +55,12 @@ export interface BrakeSight {
  * the last W_N.
  *
  * - While missing nodes are returning, none is declared dead: see `recovery.ts`.
- * - If half of all nodes are lost, this is a partition, and the brake is on for all of them.
+ * - If half of all nodes are lost, this is a partition, and the brake is on for all of them. If they are at least five, it
+ *   holds them all, and the first returns do not end that.
  * - Otherwise the nodes of a lost zone are declared dead.
  * - For the other nodes, the brake is on while at least three of them and more than a tenth are lost.
+ * - A brake that does not hold lets one node be declared dead per `slowStartEveryMs`.
+ * - After `BRAKE_MS_MAX`, all silent nodes are declared dead.
  */
 export function braked(before: Brake, sight: BrakeSight): readonly [Brake, readonly NodeId[]] {
   const { nowMs, silent, missing, up, waitMs, slowStartEveryMs, most } = sight
@@ -60,27 +71,40 @@ export function braked(before: Brake, sight: BrakeSight): readonly [Brake, reado
     return [{ on: silent.length === 0 ? undefined : on, fallen, recovery }, []]
   }
   if (silent.length === 0) return [{ on: undefined, fallen }, []]
+  const isHalf = isPartition(missing.length + fallen.length, up.length + fallen.length)
+  const isHolding = before.on?.isHolding === true || (isHalf && missing.length >= HELD_NODES_MIN)
   // A zone counts as lost only by its silent nodes. By then, a partition that reaches beyond the zone has shown its whole size.
-  const zones = isPartition(missing.length + fallen.length, up.length + fallen.length)
-    ? new Set<ZoneId>()
-    : lostZones([...silent, ...fallen], [...up, ...fallen])
+  const zones = isHalf || isHolding ? new Set<ZoneId>() : lostZones([...silent, ...fallen], [...up, ...fallen])
   const outside = <T extends { readonly zone: ZoneId }>(nodes: readonly T[]): readonly T[] =>
     zones.size === 0 ? nodes : nodes.filter(({ zone }) => !zones.has(zone))
   const lost = outside(missing).length + outside(fallen).length
   const excessive = isExcessive(lost, outside(up).length + outside(fallen).length)
   const free = (excessive ? silent.filter(({ zone }) => zones.has(zone)) : silent).slice(0, most)
-  const giveUp = (nodes: readonly ZonedNode[], on: Brake['on']): readonly [Brake, readonly NodeId[]] => [
-    {
-      on,
-      fallen: [...fallen, ...nodes.map(({ zone }) => ({ atMs: nowMs, zone }))],
-      ...(on && { recovery: recovery && nodes.length === 0 ? recovery : { missing: missing.length - nodes.length } }),
-    },
-    nodes.map(({ nodeId }) => nodeId),
-  ]
+  const giveUp = (
+    nodes: readonly ZonedNode[],
+    on: Brake['on'],
+    grace?: Recovery['grace'],
+  ): readonly [Brake, readonly NodeId[]] => {
+    const stillMissing = nodes.length === 0 && recovery ? recovery.missing : missing.length - nodes.length
+    return [
+      {
+        on,
+        fallen: [...fallen, ...nodes.map(({ zone }) => ({ atMs: nowMs, zone }))],
+        ...(on && { recovery: { missing: stillMissing, ...(grace && { grace }) } }),
+      },
+      nodes.map(({ nodeId }) => nodeId),
+    ]
+  }
   if (!excessive) return giveUp(free, undefined)
   const on = before.on ?? { sinceMs: nowMs, nextMs: nowMs + slowStartEveryMs }
-  if (free.length > 0 || nowMs < on.nextMs) return giveUp(free, on)
-  return giveUp(silent.slice(0, 1), { ...on, nextMs: nowMs + slowStartEveryMs })
+  const endMs = on.sinceMs + BRAKE_MS_MAX
+  // The last grace period is kept, or nodes that come and go could delay each batch anew.
+  if (nowMs >= endMs) return giveUp(silent.slice(0, most), on, recovery?.grace)
+  // The last grace period is forgotten, so that the end of the partition gets a whole one.
+  if (isHolding) return giveUp([], { ...on, nextMs: endMs, isHolding })
+  if (free.length > 0) return giveUp(free, on)
+  if (nowMs < on.nextMs) return giveUp([], on, recovery?.grace)
+  return giveUp(silent.slice(0, 1), { ...on, nextMs: Math.min(endMs, nowMs + slowStartEveryMs) })
 }
 
 /** Whether more nodes are lost than independent failures explain, or even so many that it is a partition. */

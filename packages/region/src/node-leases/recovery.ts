@@ -12,7 +12,7 @@ const RETURNS_ENOUGH = 100
 export interface Recovery {
   /** The most nodes that were missing at once since the last return. Those that were declared dead since do not count. */
   readonly missing: number
-  /** Stays set after `untilMs` until a node is declared dead or the brake is off, so that no second one can follow at once. */
+  /** Stays set after `untilMs` until a node is declared dead, a partition is held or the brake is off, so that no second one can follow at once. */
   readonly grace?: { readonly sinceMs: number; readonly untilMs: number }
 }
 
