@@ -4399,6 +4399,29 @@ begin
   return not meridian.is_source(own, tenant) or set_config('meridian.accepted', '=' || tenant, true) is null;
 end $$;
 
+CREATE FUNCTION meridian.sources_of(keys text[]) RETURNS jsonb
+    LANGUAGE plpgsql STABLE SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
+    AS $$
+begin
+  return (with places as (
+      select distinct (owned.end_key is not null or copied.is_kept) is true as is_kept, owned.is_open is true as is_open, copied.stream
+      from unnest(keys) hex cross join decode(hex, 'hex') wanted
+        left join lateral (select end_key, state = 'open' and meridian.lease_end(lease) > meridian.now_ms() as is_open
+          from meridian.shard where start_key <= wanted order by start_key desc limit 1) owned on wanted < meridian.bound(owned.end_key)
+        left join lateral (select document is not null and document -> 'refusal' is null as is_kept, case when document is not null and document -> 'refusal' is null and document ->> 'state' = 'following' and document #> '{unproven,difference}' is null then stream end as stream
+          from meridian.copy where start_key <= wanted order by start_key desc limit 1) copied on true
+    ), sources as (
+      select s.name, s.document ->> 'source' as source, greatest(m.lsn, p.receipt) as receipt
+      from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        left join meridian.proof p on p.id = m.term
+      where s.document ->> 'kind' = 'steady' and meridian.is_sound(s.name, m.tables)
+    )
+    select case when every(is_kept) then coalesce(jsonb_agg(jsonb_build_array(source, receipt)) filter (where not is_open), '[]') end
+    from places left join sources on sources.name = places.stream);
+end $$;
+
 CREATE FUNCTION meridian.spanning_indexes() RETURNS TABLE(name text, relation regclass, index regclass, definition text, value_sql text, holders_sql text, obstacle text)
     LANGUAGE plpgsql STABLE
     SET search_path TO 'pg_catalog', 'pg_temp'

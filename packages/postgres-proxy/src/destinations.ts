@@ -220,6 +220,15 @@ export class Destinations implements Disposable {
     })
   }
 
+  /** Returns those `owners` that are the owner or a standby of each of these keys. */
+  holdersOf(keys: readonly Key[]): Destinations['owners'] {
+    return this.owners.filter((owner) => {
+      const found = this.find(owner.key)
+      const region = typeof found === 'string' ? undefined : found.region
+      return region !== undefined && keys.every((key) => this.#routes.holds?.(this.keyspace.name, key, region))
+    })
+  }
+
   /** Whether one of the `owners` lacks some tenants. Each read asks this, so it avoids building that list. */
   get hasPartialOwner(): boolean {
     const owners = this.#routes.owners?.(this.keyspace.name) ?? []

@@ -40,6 +40,8 @@ export interface Routes extends Pick<Router, 'route' | 'replicas'> {
   homeKey(keyspace: KeyspaceName): Key
   /** Returns the regions that own ranges. Without this method, no statement is forwarded to a complete copy. */
   owners?(keyspace: KeyspaceName): readonly OwnerRegion[]
+  /** Whether a region is the owner or a standby of a key. Without this method, no partial copy is read. */
+  holds?(keyspace: KeyspaceName, key: Key, region: RegionId): boolean
   /** Whether the map has arrived. Without this method, it is assumed to have. */
   hasMap?(keyspace: KeyspaceName): boolean
   /** Whether a transfer of the key has begun. */
@@ -96,6 +98,10 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
       if (cachedOwners?.among !== among) cachedOwners = { owners: ownersOf(among), among }
       return cachedOwners.owners
     },
+    holds: (keyspace, key, holder) => {
+      const range = global.ranges.find(keyspace, key)
+      return range !== undefined && isHeldBy(range, holder)
+    },
     hasMap: (keyspace) => (hasMap ||= router.doubtAbout(keyspace) !== 'no-map'),
     isMoving: (keyspace, key) => isInTransfer(global.ranges.find(keyspace, key)),
     moving: (keyspace) =>
@@ -118,6 +124,9 @@ function findRoute(router: Router, keyspace: KeyspaceName, key: Key): RouteResul
   return route === undefined ? found : { ok: true, route }
 }
 
+const isHeldBy = ({ owner, standbys }: RangeDescriptor, region: RegionId): boolean =>
+  owner === region || standbys.includes(region)
+
 const isInTransfer = (range?: RangeDescriptor): boolean => range?.status === 'moving' || range?.status === 'frozen'
 
 function ownersOf(ranges: readonly RangeDescriptor[]): OwnerRegion[] {
@@ -128,7 +137,7 @@ function ownersOf(ranges: readonly RangeDescriptor[]): OwnerRegion[] {
       chosen.set(range.owner, range)
   return Array.from(chosen, ([region, { start }]) => ({
     key: start,
-    holdsAll: ranges.every(({ owner, standbys }) => owner === region || standbys.includes(region)),
+    holdsAll: ranges.every((range) => isHeldBy(range, region)),
   }))
 }
 

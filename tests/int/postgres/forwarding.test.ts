@@ -1,4 +1,6 @@
 import { createHash } from 'node:crypto'
+import { COPY_LEASE, keyOfTenant } from '@meridian/postgres'
+import { SeenStatements } from '@meridian/postgres/forecast'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { parseStatement, SYNC } from '../../../packages/postgres-proxy/src/server-connection.ts'
@@ -54,6 +56,8 @@ beforeAll(async () => {
     create table cards (tenant bigint, code uuid references accounts (code), primary key (tenant, code));
     create table tasks (id bigint primary key, tenant bigint not null, queue int, due boolean not null default true);
     create table notes (id bigint primary key, mail int references mails, task bigint references tasks, body text);
+    create table roles (id text primary key, tenant bigint); alter table roles replica identity full;
+    create table implied (role text references roles, child text references roles, primary key (role, child));
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
   ;({ regions, connect } = await startReading(stack, servers, {
     database: 'forwarding',
@@ -61,11 +65,21 @@ beforeAll(async () => {
     // These tests have no fault that ends a lease. On a busy machine, the default of 6 s can end inside their transactions,
     // because the servers and agents share one thread with the proxies and the clients.
     timing: { nodeLeaseMs: 20_000, regionLeaseMs: 30_000 },
-    tables: ['accounts', 'members', 'mails', 'labels', 'cards', 'tasks', { name: 'notes', via: ['mail', 'task'] }],
+    tables: [
+      'accounts',
+      'members',
+      'mails',
+      'labels',
+      'cards',
+      'tasks',
+      { name: 'notes', via: ['mail', 'task'] },
+      'roles',
+      { name: 'implied', via: ['role', 'child'] },
+    ],
   }))
   ;[us, eu] = servers.map(({ port }) => port)
   await regions.us.sql(`update accounts set note = 'of ' || tenant`)
-  await regions.us.sql(`insert into people values (3, 'ann', 1), (4, 'bob', 57)`)
+  await regions.us.sql(`insert into people values (3, 'ann', 1), (4, 'bob', 57), (8, 'cyd', 2)`)
   // This role reaches the accounts only through the view, so the proxy's look-ups find nothing.
   for (const { database } of regions.sites)
     await (await database.session('postgres')).query('create role viewer role app')
@@ -405,7 +419,10 @@ it('runs a join from a global row at the only owner that has rows for it, when n
     expect(await one(app, ofMember, [2, 2])).toEqual([57, eu])
     expect(await one(app, ofMember, [9, 9])).toBeUndefined()
     expect((await app.query('update members set person = person where person = 2')).rowCount).toBe(1)
-    expect(await failure(app, ofMember, [3, 2])).toMatch(/^0A000 /)
+    // eu is a standby of tenant 1, but no database has the tenants 2 and 57.
+    const both = await app.query({ text: `${ofMember} order by 1`, values: [3, 2], rowMode: 'array' })
+    expect(both.rows).toEqual([[[1, eu]], [[57, eu]]])
+    expect(await failure(app, ofMember, [8, 2])).toMatch(/^0A000 /)
   }
   await app.query('rollback')
   await app.query('begin isolation level repeatable read')
@@ -425,4 +442,128 @@ it('changes a global row after a delete that has found no row of a restricted te
   expect((await app.query(`update people set name = 'gone' where id = 91`)).rowCount).toBe(1)
   await app.query('commit')
   expect(await regions.us.sql('select name from people where id = 91')).toEqual([{ name: 'gone' }])
+})
+
+/** Keeps eu from applying anything that us commits from now on, without hiding a table from the statements. */
+async function holdStream(): Promise<AsyncDisposable> {
+  const holder = await regions.eu.database.connect('postgres')
+  await holder.query('begin; lock public.members in share mode')
+  await regions.until('the write', () => regions.us.sql('update members set person = person where tenant = 1'))
+  return { [Symbol.asyncDispose]: () => holder.end() }
+}
+
+async function connectInEu(options = {}): Promise<pg.Client> {
+  const app = await (await proxyOf(stack, regions, 'eu', 'forwarding', undefined, undefined, options)).connect()
+  onTestFinished(() => app.end())
+  return app
+}
+
+describe('eu lacks tenant 2, and reads its copy of tenant 1 together with its own tenant', () => {
+  const BOTH = 'select sum(balance)::int from accounts where tenant in (1, 57)'
+  const PAY_ONE = `${PAY} and code = '${CODE[1]}'`
+
+  /** Commits a change in us that eu gets only when the read is waiting for it. */
+  async function readAfter<T>(change: string, read: () => Promise<T>): Promise<T> {
+    const admin = await regions.us.database.session('postgres')
+    let result: Promise<T>
+    {
+      await using _ = await holdStream()
+      await regions.us.sql(change)
+      const isAsked = `select true from pg_stat_activity where application_name = 'meridian receipts' and query_start > $1`
+      const now = await one(admin, 'select now()::text')
+      result = read()
+      await regions.until('a receipt is requested', () => one(admin, isAsked, [now]))
+      // Another session's round trips give a wrong answer the time to arrive.
+      await (await connect()).query('select from people')
+    }
+    return result
+  }
+
+  it.each([
+    ['names', BOTH],
+    ['gives keys of', `select sum(balance)::int from accounts where code in ('${CODE[1]}', '${CODE[57]}')`],
+    ['searches', `select sum(balance)::int from accounts where note in ('of 1', 'of 57', 'of nobody')`],
+  ])('a read that %s both tenants sees each earlier commit, also after a write', async (_, sql) => {
+    const app = await connectInEu()
+    const before = await one(app, sql)
+    expect(await readAfter(PAY_ONE, () => one(app, sql))).toBe(before + 1)
+    await app.query(`begin; update accounts set balance = balance + 10 where note = 'of 57' and tenant = 57`)
+    expect(await readAfter(PAY_ONE, () => one(app, sql))).toBe(before + 12)
+    await app.query('rollback')
+  })
+
+  it('counts the read as one that has asked another region', async () => {
+    const statements = new SeenStatements()
+    await (await connectInEu({ statements })).query(BOTH)
+    await expect
+      .poll(() => statements.crossings())
+      .toMatchObject([{ outcome: 'probed', reason: 'needs-tenant-copies' }])
+  })
+
+  it('does not trust a stale look-up of a value that has passed to the tenant that it lacks', async () => {
+    const app = await connectInEu()
+    const sql = `select count(*)::int from accounts where note in ('passing', 'of 57')`
+    await regions.us.sql(`insert into accounts (tenant, note) values (1, 'passing')`)
+    expect(await one(app, sql)).toBe(2)
+    const pass = `delete from accounts where note = 'passing'; insert into accounts (tenant, note) values (2, 'passing')`
+    expect(await readAfter(pass, () => failure(app, sql))).toMatch(/^0A000 .* no other owner has them all/)
+  })
+
+  // Probes cannot find the tenants of this join, because they would have to send a tenant's texts to another region.
+  it('brings a transaction back from the owner that has only some keys of a batch', async () => {
+    const app = await connectInEu()
+    for (const tenant of [1, 57]) {
+      await app.query(`insert into roles values ('admin ${tenant}', ${tenant}), ('user ${tenant}', ${tenant})`)
+      await app.query(`insert into implied values ('admin ${tenant}', 'user ${tenant}')`)
+    }
+    const batch =
+      'select array_agg(r.id order by r.id) from implied i join roles r on r.id = i.child where i.role = any ($1)'
+    await app.query('begin')
+    expect(await one(app, 'select inet_server_port() from roles where tenant = 1')).toBe(us)
+    expect(await one(app, batch, [['admin 1', 'admin 57']])).toEqual(['user 1', 'user 57'])
+    expect(await one(app, 'select inet_server_port() from roles where tenant = 1')).toBe(us)
+    expect(await failure(app, batch, [['admin 1', 'admin 57', 'nobody']])).toMatch(
+      /^0A000 .* no other owner has them all/,
+    )
+  })
+
+  it('refuses the read if the copy stays late', async () => {
+    const app = await connectInEu({ limits: { holdMs: 3_000, drainMs: 0 } })
+    await regions.until('the first read', () => app.query(BOTH))
+    await using _ = await holdStream()
+    expect(await failure(app, BOTH)).toMatch(/^57P03 .* no current copy/)
+  })
+
+  it('refuses the read while the database has the schema of 0.7.0', async () => {
+    const app = await connectInEu()
+    await regions.eu.sql('alter function meridian.sources_of rename to later')
+    onTestFinished(async () => void (await regions.eu.sql('alter function meridian.later rename to sources_of')))
+    expect(await failure(app, BOTH)).toMatch(/^0A000 .* no other owner has them all/)
+  })
+
+  const changeCopies = (fields: object): string =>
+    `update meridian.copy set document = (document::jsonb || '${JSON.stringify(fields)}')::json`
+  const [SOURCE, NO_SOURCE] = [
+    [expect.any(String), expect.any(Number)],
+    [null, null],
+  ]
+
+  it.each([
+    ['an owned tenant', [57], 'select', []],
+    ['a copy that follows its owner', [1, 57], 'select', [SOURCE]],
+    ['a tenant without a copy', [1, 2, 57], 'select', null],
+    ['a tenant that is set aside', [1], changeCopies({ refusal: {} }), null],
+    ['a copy that is being filled', [1], changeCopies({ state: 'copying' }), [NO_SOURCE]],
+    ['a copy that may differ', [1], changeCopies({ unproven: { difference: 1 } }), [NO_SOURCE]],
+    ['a stream that lacks a table', [1], `update meridian.mark set tables = 'other'`, [NO_SOURCE]],
+    ['a frozen tenant', [57], `update meridian.shard set state = 'frozen'`, [NO_SOURCE]],
+    ['a tenant without a write lease', [57], 'update meridian.shard set lease = null', [NO_SOURCE]],
+  ])('the database reports the sources of %s', async (_, tenants, change, sources) => {
+    const admin = await regions.eu.database.connect('postgres')
+    onTestFinished(() => admin.end())
+    const keys = tenants.map((tenant) => Buffer.from(keyOfTenant('bigint', String(tenant)), 'latin1').toString('hex'))
+    await admin.query(`begin; ${change}`)
+    const { rows } = await admin.query(`select (${COPY_LEASE.sourcesSql(keys)})::text as json`)
+    expect(JSON.parse(rows[0].json)).toEqual(sources)
+  })
 })

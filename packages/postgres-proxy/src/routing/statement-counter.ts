@@ -22,6 +22,8 @@ interface Crossing {
   readonly analysis: StatementAnalysis
   readonly sinceMs: number
   isProbed?: true
+  /** The statement has waited for receipts, to read the copies in a database that lacks some tenants. */
+  readsCopies?: true
   /** Why the statement has first left its database. */
   route?: keyof typeof ROUTES
 }
@@ -47,12 +49,14 @@ export class StatementCounter {
   /** Notes a verdict on the client's current statement, which may get several. */
   routed({ admission, route, analyzed }: Admitted): void {
     if (route === undefined || analyzed === undefined) return
-    const isProbed = route.kind === 'ask' && route.reason === 'probes' && route.extent === 'remote'
+    const readsCopies = route.reason === 'tenant-copies'
+    const isProbed = readsCopies || (route.kind === 'ask' && route.reason === 'probes' && route.extent === 'remote')
     const leaves = route.kind === 'go' && (route.to === 'owner' || route.to === 'home' || route.to === 'complete-copy')
     if (!isProbed && !(leaves && admission.kind !== 'refuse')) return
     const crossing = (this.#crossing ??= { analysis: analyzed.analysis, sinceMs: systemClock.nowMs() })
     if (leaves) crossing.route ??= route.reason
     else crossing.isProbed = true
+    if (readsCopies) crossing.readsCopies = true
   }
 
   /** Notes that the client's current statement is sent for the first time. `countRefusal` counts a refused one. */
@@ -64,10 +68,11 @@ export class StatementCounter {
     // A statement that has only waited for its tenant's fence, or has returned to the proxy's region, was not forwarded.
     const route = server.address === destinations.reading.address ? undefined : crossing.route
     if (route === undefined && isProbed === undefined) return
+    const reason = crossing.readsCopies ? 'needs-tenant-copies' : route
     const crossed: Crossed = {
       outcome: route === undefined ? 'probed' : 'forwarded',
-      reason: route ?? 'asks-all-owners',
-      why: whyCrossed(analysis, route),
+      reason: reason ?? 'asks-all-owners',
+      why: whyCrossed(analysis, reason),
     }
     this.#unanswered.push(() => destinations.catalog.seen.cross(analysis, crossed, systemClock.nowMs() - sinceMs))
   }

@@ -265,6 +265,8 @@ function answersOf(
     visibleRows: 'all',
     nextOwner: asked.includes('next-owner') ? owned : undefined,
     probed: (extent) => (asked.includes('probes') ? probed(extent) : undefined),
+    // The tenant of a trial is one that a database without all tenants lacks, so no partial copy can serve it.
+    holderOf: () => undefined,
     turn: asked.includes('probes') ? owned : undefined,
     // This is asked only if `mayHaveObstacles` is true.
     obstacles: ['temporary tables'],

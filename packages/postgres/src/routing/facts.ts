@@ -211,6 +211,15 @@ export interface Owned {
  */
 export type ProbeExtent = 'local' | 'remote'
 
+/**
+ * A database that has the rows of some tenants, as their owner or a standby. If it is the statement's database, it is `current`
+ * once it is known to have all their commits from before the statement arrived, and `unproven` until then. Another is given by a
+ * tenant that it owns.
+ *
+ * @internal
+ */
+export type Holder = 'current' | 'unproven' | { readonly key: Key }
+
 /** What the statement's values and the database have told so far. While an answer is undefined, `route` may ask for it. */
 interface Answers {
   /** The analysis under the session's settings, which may confine the statement, as under row-level security. */
@@ -230,6 +239,11 @@ interface Answers {
    * down.
    */
   probed(extent: ProbeExtent): (Owned & { readonly isConclusive: boolean }) | undefined
+  /**
+   * An owner that has all tenants that the statement's values name or, with `extent`, that those probes have found. Undefined if
+   * the tenants are not all known, or no owner has them.
+   */
+  holderOf(part: StatementAnalysis, extent: ProbeExtent | undefined): Holder | undefined
   /** One of the owners at which probes have found work for a statement with SKIP LOCKED, or `here` if none has any. */
   readonly turn: Owned | undefined
   /** The session's state that cannot move, in words. */

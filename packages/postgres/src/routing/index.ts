@@ -15,7 +15,7 @@ export { route } from './route.ts'
 /** @internal */
 export { areChecksOn } from './facts.ts'
 /** @internal */
-export type { Facts, Owned, ProbeExtent } from './facts.ts'
+export type { Facts, Holder, Owned, ProbeExtent } from './facts.ts'
 /** @internal */
 export type { Ask, Go, Route } from './outcomes.ts'
 /** @internal */

@@ -25,6 +25,8 @@ interface Run {
     /** The session has limited itself to this database's own tenants, by `SET meridian.rows = 'owned'`. */
     | 'owned-rows-only'
     | 'current-copy'
+    /** The database lacks some tenants, but has every earlier commit of those that the statement reads. */
+    | 'partial-copy'
     /** The database's triggers refuse each row of a tenant that it does not own. */
     | 'fence-decides'
     | 'checks-are-off'
@@ -76,12 +78,14 @@ interface Refuse {
  * - `keys`: the tenants of the rows that the statement names by key. `visible-rows`: whether such a row may be hidden.
  * - `next-owner`: the next database in which to look for a missing row.
  * - `probes`: the tenants that the statement's conditions select.
+ * - `tenant-copies`: whether the database has the latest commits of the tenants that the values name, or the probes have found.
  *
  * @internal
  */
 export type Ask = { readonly kind: 'ask' } & (
   | { readonly reason: 'settings' | 'setting-values' | 'obstacles' | 'possible-uses' | 'shadowing' | 'lock-settings' }
   | { readonly reason: 'keys' | 'visible-rows' | 'next-owner'; readonly part: StatementAnalysis }
+  | { readonly reason: 'tenant-copies'; readonly part: StatementAnalysis; readonly extent: ProbeExtent | undefined }
   | {
       readonly reason: 'probes'
       readonly part: StatementAnalysis

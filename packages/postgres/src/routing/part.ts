@@ -16,6 +16,7 @@
 // 2. Look-ups, which find the tenants of rows that the statement names by their keys, as in `WHERE id = 7`.
 // 3. Probes, which are queries with the statement's own conditions, if it would otherwise be forwarded or refused.
 // 4. Obstacles, which are session state that cannot move, such as temporary tables, if the transaction is about to leave.
+// 5. Whether some database has current copies of the tenants of a read that would be refused (`partial-copy.ts`).
 //
 // `routeByOwner` is pure, so it is called again whenever more is known. `routePart` first tries it with an unknown owner, which
 // is enough for most reads. `routeFound` calls it with the owner that the statement's values name, and again with the owner that
@@ -37,6 +38,7 @@ import { areChecksOn, asksOwnership, copyFor } from './facts.ts'
 import type { Facts, ProbeExtent, Situation } from './facts.ts'
 import { refuse, run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
+import { orPartialCopy } from './partial-copy.ts'
 import { mayGo } from './pinning.ts'
 import { refusal } from './reasons.ts'
 import { routeBack } from './returning.ts'
@@ -66,7 +68,7 @@ export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   if (forAnyOwner?.kind === 'run') return mayLeaveOut(unknown) ? leftOutUnlessStale(unknown, forAnyOwner) : forAnyOwner
 
   const found = findOwner(unknown)
-  const outcome = 'kind' in found ? found : routeFound(found)
+  const outcome = 'kind' in found ? found : orPartialCopy(found, routeFound(found))
   return mayLeaveOut(unknown) ? { ...outcome, mayLeaveOut: true } : outcome
 }
 

@@ -103,7 +103,7 @@ export const REFUSALS = {
   // The database lacks restricted tenants, and the statement cannot be forwarded to a complete copy.
   'no-complete-copy': {
     code: '0A000',
-    when: 'The statement needs all tenants, and no region has them all, because their restrictions have no region in common.',
+    when: 'No region has all tenants, because their restrictions have no region in common, and no single one is known to have those that the statement needs.',
     message: `${LACKS_TENANTS} no other owner has them all. ${NEEDS_ALL}`,
     hint: `{remedy}. ${IN_EACH_REGION}`,
     remedy: `${NAME_TENANT}, or run the statement in each region, after \`SET meridian.rows = 'owned'\`.`,
@@ -307,7 +307,7 @@ export const REFUSALS = {
   // These pass by themselves, or when an outage ends.
   'copy-is-late': {
     code: '57P03',
-    when: "The statement names no tenant, and the region's copy of other regions' tenants has lagged for 15 s.",
+    when: "The statement cannot go to a single owner, and the region's copy of other regions' tenants has lagged for 15 s.",
     message:
       'meridian: this database has no current copy of the tenants of other regions, and this statement needs one: it {cause}',
     hint: 'See meridian status. {remedy}',
@@ -387,6 +387,8 @@ export const ROUTES = {
   'no-local-copy': "The region has no complete copy, so the read goes to the tenant's owner.",
   'needs-complete-copy':
     'The statement needs tenants that its database lacks. It is forwarded to the nearest owner that has a copy of all tenants.',
+  'needs-tenant-copies':
+    'The statement reads tenants of another owner, and cannot use a copy of all tenants. It runs in a database that has these tenants, once that has all their earlier commits.',
   'returns-to-region':
     "A forwarded transaction has only read, and returns to its session's database for a read of a tenant that is owned there.",
   'writes-global-rows': 'The statement writes global rows, and goes to the home.',

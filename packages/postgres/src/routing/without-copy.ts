@@ -30,7 +30,7 @@ export function causeOf({ analysis, owner }: Situation): string {
  * Returns the hint for a refusal. If the statement's owner is known, a narrower WHERE would not help: the earlier statements of
  * its transaction keep it from going there.
  */
-const remedyOf = ({ owner }: Situation): string => (owner === 'elsewhere' ? 'Use two transactions' : NAME_TENANT)
+export const remedyOf = ({ owner }: Situation): string => (owner === 'elsewhere' ? 'Use two transactions' : NAME_TENANT)
 
 /**
  * Forwards the statement, makes it wait for the copy, or refuses it.

@@ -220,6 +220,11 @@ export class CopyWatch {
     if (this.#isInstalled) this.#poll(false)
   }
 
+  /** Returns the first receipts that were requested since `sinceMs`, if they have come, and the copy is not known to have them. */
+  receiptsSince(sinceMs: number): ExpectedReceipts['lsns'] | undefined {
+    return this.#expected.find(({ atMs }) => atMs >= sinceMs)?.lsns
+  }
+
   /** Counts a statement that ran only because the read checks are off. The next poll reports the count to the database. */
   countUnchecked(): void {
     this.#unchecked++

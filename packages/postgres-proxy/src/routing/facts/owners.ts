@@ -28,18 +28,26 @@ export type Found = ReadonlyMap<string, string | undefined>
 
 export const NONE: Found = new Map()
 
+/** Returns a statement's tenants, with undefined for each look-up that has found no row, or why they cannot be listed. */
+export function tenantsOf(
+  named: Named | undefined,
+  found: Found,
+): readonly (string | undefined)[] | 'unknown' | 'unasked' {
+  if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return 'unknown'
+  if (named.lookUps.some((sql) => !found.has(sql))) return 'unasked'
+  // The children of a global row may belong to any tenant.
+  for (const [sql, global] of named.openIf ?? []) if (found.get(sql) === global) return 'unknown'
+  return named.lookUps.length === 0 ? named.tenants : [...named.tenants, ...named.lookUps.map((sql) => found.get(sql))]
+}
+
 /**
  * Returns where a statement's tenants are owned, seen from the database at `address`: `here`, `elsewhere`, or `frozen` (here,
  * but paused, as for a move). `unasked` means that a look-up has yet to run, `missing` that one has found no row, and `unknown`
  * that no single owner can be named.
  */
 export function ownerOf(named: Named | undefined, found: Found, address: string, destinations: Destinations): Owned {
-  if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return { owner: 'unknown' }
-  if (named.lookUps.some((sql) => !found.has(sql))) return { owner: 'unasked' }
-  // The children of a global row may belong to any tenant.
-  for (const [sql, global] of named.openIf ?? []) if (found.get(sql) === global) return { owner: 'unknown' }
-  const tenants: readonly (string | undefined)[] =
-    named.lookUps.length === 0 ? named.tenants : [...named.tenants, ...named.lookUps.map((sql) => found.get(sql))]
+  const tenants = tenantsOf(named, found)
+  if (typeof tenants === 'string') return { owner: tenants }
   let place: Owned = { owner: 'here' }
   let only: string | undefined
   for (const tenant of tenants) {

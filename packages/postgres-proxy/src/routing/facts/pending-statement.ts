@@ -17,12 +17,13 @@ import type { Admission } from '../admission.ts'
 import { completeCopyFor, proveCommits } from '../forwarding.ts'
 import type { Confirmation } from '../result-gate.ts'
 import type { RouterView, Subject } from '../router-view.ts'
-import { hasReusableKey, namesOnly, NONE, ownerOf, parametersOf } from './owners.ts'
+import { hasReusableKey, namesOnly, NONE, ownerOf, parametersOf, tenantsOf } from './owners.ts'
 import type { Found } from './owners.ts'
 import { askProbes, chooseTurn, placeOf } from './probes.ts'
 import type { Probed } from './probes.ts'
 import { ask, askValues, lookUp } from './queries.ts'
 import { SETTINGS_SQL } from './settings.ts'
+import { TenantCopies } from './tenant-copies.ts'
 
 /**
  * The answers that one waiting statement has got so far. `routing/admit.ts` calls `ask` to fetch one, and `answers` feeds them to
@@ -43,6 +44,7 @@ export class PendingStatement {
   #probed: Partial<Record<ProbeExtent, Probed>> | undefined
   /** The owner at which a statement with SKIP LOCKED looks for work this time. */
   #turn: Owned | undefined
+  #copies: TenantCopies | undefined
   #obstacles: readonly string[] | undefined
   /** The features that databases do not share, such as advisory locks, whose use the database has not ruled out. */
   #confirmedUses: readonly PerDatabase[] | undefined
@@ -68,7 +70,7 @@ export class PendingStatement {
 
   /** Forgets what the database has said about rows, because the transaction has another database or snapshot now. */
   forgetRows(): void {
-    this.#found = this.#visibleRows = this.#probed = this.#turn = undefined
+    this.#found = this.#visibleRows = this.#probed = this.#turn = this.#copies = undefined
   }
 
   /** Returns the answers that still hold. @param hasLatest the database has every commit from before the statement arrived */
@@ -97,6 +99,10 @@ export class PendingStatement {
       probed: (extent) => {
         const probed = this.#probed?.[extent]
         return probed && { ...placeOf(session, probed.tenants), isConclusive: probed.tenants !== undefined }
+      },
+      holderOf: (part, extent) => {
+        const tenants = this.#tenantsOf(subject, part, extent)
+        return tenants && (this.#copies ??= new TenantCopies()).holderOf(session, tenants)
       },
       turn: this.#turn,
       obstacles: this.#obstacles,
@@ -175,6 +181,14 @@ export class PendingStatement {
           this.#probed = { ...this.#probed, [question.extent]: probed }
         })
       }
+      case 'tenant-copies': {
+        const tenants = this.#tenantsOf(subject, question.part, question.extent) ?? []
+        const until = async (signal: AbortSignal): Promise<void> => {
+          // The look-ups are repeated, because they may have read rows that their owner had already changed.
+          if (await this.#copies?.prove(router, tenants, signal)) this.#found = undefined
+        }
+        return { kind: 'wait', until }
+      }
       // The caller answers this question at once with `searchNextOwner`. It gets here only if `route` ignores that answer.
       case 'next-owner':
         throw new Error('the next owner was asked for twice')
@@ -210,6 +224,13 @@ export class PendingStatement {
       this.#isFoundLatest = database.hasLatest
       if (isCurrent) for (const [sql, tenant] of this.#found) this.#router.transaction.remember(sql, tenant)
     })
+  }
+
+  /** Returns all tenants that a part names or, with `extent`, that those probes have found. Undefined if some are not known. */
+  #tenantsOf(subject: Subject, part: StatementAnalysis, extent?: ProbeExtent): readonly string[] | undefined {
+    if (extent !== undefined) return this.#probed?.[extent]?.tenants
+    const tenants = tenantsOf(this.#name(subject, part), this.#foundFor(part))
+    return typeof tenants !== 'string' && tenants.every((tenant) => tenant !== undefined) ? tenants : undefined
   }
 
   /** Returns the analysis under the session's settings, or the queries for the settings that are not known. */

@@ -1,6 +1,6 @@
 import { CALM, CALM_STEP_MS } from '../fence/admit-sql.ts'
 import { BASE_LOCKS } from '../fence/locks.ts'
-import { COVERAGE_SQL } from './coverage-sql.ts'
+import { COPY_COUNTS, COVERAGE_SQL, IS_KEPT } from './coverage-sql.ts'
 
 // Prevents stale or partial results when a statement reads tenants that other regions own. Example: a report counts all orders
 // in eu-west while replication from us-east has stalled, and would silently miss the new ones. So proxies poll the database for
@@ -94,6 +94,13 @@ export const COPY_LEASE = {
       union all select transaction::text from pg_prepared_xacts where database = current_database()))`,
   /** Requests a receipt after a commit, in a transaction that may write. It returns the agent's id and the LSN to wait for. */
   receiptSql: 'select * from meridian.ask_receipt()',
+  /**
+   * A query for the databases from which this one replicates certain tenants, by their keys in hex. It returns JSON with an
+   * `[agent id, receipt]` for each. Both are null for a tenant that is neither open here nor follows its owner at the moment. The
+   * result is NULL if this database keeps no copy of one. The schema of 0.7.0 lacks the function.
+   */
+  sourcesSql: (keys: readonly string[]): string =>
+    `select meridian.sources_of('{${keys.map((key) => `"${key}"`).join()}}')`,
   /** $1 is a list of queries, each as hex of UTF-8. It gives a row for each: its answer in that form, or NULL. */
   lookUpSql: 'select meridian.find_tenant(query) from pg_catalog.unnest($1::pg_catalog.text[]) query',
 } as const
@@ -204,6 +211,26 @@ begin
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
+end $$;
+
+-- The conditions of watch_copy, for single tenants. The copies and the receipts are read in one snapshot.
+create or replace function meridian.sources_of(keys text[]) returns jsonb stable ${AS_AGENT} as $$
+begin
+  return (with places as (
+      select distinct (owned.end_key is not null or copied.is_kept) is true as is_kept, owned.is_open is true as is_open, copied.stream
+      from unnest(keys) hex cross join decode(hex, 'hex') wanted
+        left join lateral (select end_key, state = 'open' and meridian.lease_end(lease) > meridian.now_ms() as is_open
+          from meridian.shard where start_key <= wanted order by start_key desc limit 1) owned on wanted < meridian.bound(owned.end_key)
+        left join lateral (select ${IS_KEPT} as is_kept, case when ${COPY_COUNTS} then stream end as stream
+          from meridian.copy where start_key <= wanted order by start_key desc limit 1) copied on true
+    ), sources as (
+      select s.name, s.document ->> 'source' as source, greatest(m.lsn, p.receipt) as receipt
+      from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        left join meridian.proof p on p.id = m.term
+      where s.document ->> 'kind' = 'steady' and meridian.is_sound(s.name, m.tables)
+    )
+    select case when every(is_kept) then coalesce(jsonb_agg(jsonb_build_array(source, receipt)) filter (where not is_open), '[]') end
+    from places left join sources on sources.name = places.stream);
 end $$;
 
 -- Sends the present LSN to all subscribers. Each records it as a receipt when it has applied everything before it.

@@ -18,9 +18,9 @@ const GAPS_MAX = 8
 /** A shard counts if it is open, or has tenants that no shard has taken yet. */
 const SHARD_COUNTS = `(id is null or state = 'open')`
 /** A copy with a `refusal` has stopped at a row that it cannot apply. */
-const IS_KEPT = `document is not null and document -> 'refusal' is null`
+export const IS_KEPT = `document is not null and document -> 'refusal' is null`
 /** A copy counts if it is complete, gets its owner's changes, and is not suspected to differ. */
-const COPY_COUNTS = `${IS_KEPT} and document ->> 'state' = 'following' and document #> '{unproven,difference}' is null`
+export const COPY_COUNTS = `${IS_KEPT} and document ->> 'state' = 'following' and document #> '{unproven,difference}' is null`
 const STREAM = `coalesce(stream, '')`
 
 const VERSIONS = `jsonb_build_object('log', ${LOG_IDENTITY},
