@@ -180,7 +180,7 @@ const steps: readonly Step[] = [
   page('groups', () => '/groups', 'name'),
   page('clients', () => '/clients', 'clientId'),
   page('client scopes', () => '/client-scopes', 'name'),
-  page('login events', () => '/events?type=LOGOUT', 'clientId'),
+  page('login events', () => '/events?type=LOGIN', 'clientId'),
   {
     name: 'change the settings',
     async play(visit) {
@@ -301,14 +301,11 @@ const keycloak: Tour = {
   // Keycloak answers a failed search for users with an empty list.
   hiddenError: /User storage provider \S+ failed during/,
   failing: {
-    // Keycloak loads a realm together with the realm `master`, which us-east owns. No database has both any more.
-    'both restricted': [
-      'america: delete a tenant',
-      ...stepsOf(
-        'europe',
-        steps.map(({ name }) => name).filter((name) => !['clear the caches', 'create a tenant'].includes(name)),
-      ),
-    ],
+    // A logout locks a session and its row of `offline_client_session`, which has no foreign key, and so is global.
+    moved: ['europe: log out'],
+    restricted: ['europe: log out'],
+    // Deleting a realm sends hundreds of statements that name no tenant, whose probes outlast the request's time limit.
+    'both restricted': stepsOf('europe', ['log out', 'delete a tenant']),
     'cut off': stepsOf('america', [
       'job: export the realm',
       'delete a user',
