@@ -19,7 +19,7 @@ import { standingIn } from './stand-in.ts'
 import { Traffic } from './traffic.ts'
 
 const SERVERS = 3
-const NODES = { min: 30, usual: 10_000, max: 16_000 }
+const NODES = { min: 30, usual: 300, max: 16_000 }
 const SHARDS_PER_NODE = 100
 const SHARDS_MAX = 2_000_000
 /** The nodes count as spread if no server has a larger share. */
