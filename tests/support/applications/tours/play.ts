@@ -14,7 +14,7 @@ import type { Situation, Tenant, Tour, Visit } from './tour.ts'
 /** The limit of a test that plays a tour, which may first have to build the application. */
 export const TOUR_MS_MAX = 3_600_000
 
-/** `MERIDIAN_SITUATIONS='restricted,cut off'` shortens a run. */
+/** `MERIDIAN_SITUATIONS='restricted,cut off'` shortens a run. Its rows then differ, so other steps can fail. */
 const PLAYED: readonly string[] = process.env['MERIDIAN_SITUATIONS']?.split(',') ?? SITUATIONS
 
 const REGION_OF = { america: 'us-east', europe: 'eu-west' } as const satisfies Record<Tenant, Region>
