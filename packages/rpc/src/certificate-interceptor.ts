@@ -21,6 +21,7 @@ const UNVOUCHED = 'is signed by the CA of another region or tier; issue one with
 export interface Admission {
   readonly certificate: Identity
   readonly caller: Caller
+  readonly connection: ServerHttp2Session
 }
 
 /** Refuses a gRPC call before its message is read. @param callers gets who made each call, by the metadata that came with it */
@@ -28,8 +29,7 @@ export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata
   const connections = new WeakMap<ServerHttp2Session, Identity>()
 
   /** Reading a certificate takes longer than most calls, so it is read once for each connection. The connection ends with it. */
-  const identify = (call: InterceptedCall): Identity | string => {
-    const connection = connectionOf(call)
+  const identify = (call: InterceptedCall, connection: ServerHttp2Session): Identity | string => {
     const known = connections.get(connection)
     if (known !== undefined) return known
     const certificate = call.getAuthContext().sslPeerCertificate
@@ -49,7 +49,8 @@ export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata
   }
 
   const admit = async (path: string, call: InterceptedCall, headers: Metadata): Promise<void> => {
-    const [certificate, peer] = [identify(call), call.getPeer()]
+    const connection = connectionOf(call)
+    const [certificate, peer] = [identify(call, connection), call.getPeer()]
     if (typeof certificate === 'string') {
       const error = new MeridianError('FORBIDDEN', `the certificate of ${peer} ${certificate}`)
       gate.refusals.record(path, undefined, { peer }, error)
@@ -57,7 +58,7 @@ export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata
     }
     if (path.startsWith(STANDARD)) return
     const caller = await gate.admit(path, certificate, { peer, headers })
-    if (caller !== undefined) callers.set(headers, { certificate, caller })
+    if (caller !== undefined) callers.set(headers, { certificate, caller, connection })
   }
 
   return ({ path }, call) =>

@@ -16,7 +16,8 @@ export interface UnaryOptions {
   readonly isInside?: boolean
   /**
    * The caller repeats this call every few seconds, so it travels on a stream that stays open. The handler, its access checks
-   * and the errors are those of a unary call. The stream keeps the process alive until the channel is disposed, or for 30 s.
+   * and the errors are those of a unary call. The stream keeps the process alive until the channel is disposed, or for 30 s
+   * after the last call.
    */
   readonly isPeriodic?: boolean
   readonly forwarding?: Forwarding
@@ -39,6 +40,8 @@ export interface Channel extends AsyncDisposable {
   isConnected?(): boolean
   /** For this time, ms, the channel opens no connection, and a call that needs one fails with UNAVAILABLE. 0 ends that. */
   holdOff?(ms: number): void
+  /** From now on, the channel leaves out its keepalive pings while answers arrive. */
+  sparePings?(): void
   unary<M extends MethodDefinition>(
     service: ServiceDefinition,
     method: M,

@@ -14,6 +14,7 @@ import { fromServiceError } from './errors.ts'
 import { forwardingFor } from './forwarded.ts'
 import { ANSWER_BYTES_MAX, FLOW_CONTROL_WINDOW_BYTES, KEEPALIVE, MESSAGE_BYTES_MAX, NODE_KEEPALIVE } from './limits.ts'
 import { PeriodicCalls } from './periodic-calls.ts'
+import { sparePings } from './spare-pings.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
 import { ACCESS_TOKEN_HEADER, FORWARDED_HEADER, INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import { tlsCredentials } from './tls-credentials.ts'
@@ -97,6 +98,12 @@ export class GrpcChannel implements Channel {
   holdOff(ms: number): void {
     this.#heldUntilMs = performance.now() + ms
     if (ms > 0) this.#closeClients((state) => state !== connectivityState.READY)
+  }
+
+  sparePings(): void {
+    sparePings(this.address)
+    // Only a new call shows the connection.
+    this.#periodic.closeIdle()
   }
 
   #closeClients(isUnwanted: (state: connectivityState) => boolean): void {

@@ -66,6 +66,7 @@ function gatedChannel(channel: Channel, gate: FaultGate, clock: Clock): Channel 
     stopRedialling: () => channel.stopRedialling?.(),
     isConnected: () => !isBlocked() && channel.isConnected?.() === true,
     holdOff: (ms) => channel.holdOff?.(ms),
+    sparePings: () => channel.sparePings?.(),
     unary: (service, method, request, options) => {
       if (gate.fault === undefined || isDoor(service)) return channel.unary(service, method, request, options)
       return isBlocked() ? refusedCall(clock) : channel.unary(service, method, request, { ...options, isInside: true })

@@ -15,7 +15,5 @@ export const KEEPALIVE = { everyMs: 5000, timeoutMs: 2000 } as const
 export const NODE_KEEPALIVE = { everyMs: 2500, timeoutMs: 4500 } as const
 /** A server asks a silent caller after this time whether it is there, and waits as long for the answer. */
 export const SERVER_KEEPALIVE_MS = 30_000
-/** A caller begins periodic calls on one stream for this long, ms. That is less than a connection lasts after its farewell. */
-export const PERIODIC_REUSE_MS = 25_000
-/** A server ends such a stream after this time, ms. */
-export const PERIODIC_LIFE_MS = 30_000
+/** A server ends a stream of periodic calls after this time without a request, ms. */
+export const PERIODIC_IDLE_MS = 30_000

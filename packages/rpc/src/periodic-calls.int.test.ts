@@ -1,4 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { ClientHttp2Session } from 'node:http2'
 import { promisify } from 'node:util'
 import { Server, ServerCredentials } from '@grpc/grpc-js'
 import { aborted, silentLogger } from '@meridian/loop'
@@ -14,14 +15,18 @@ const CREATED = 'http2.client.stream.created'
 function connect(address: string) {
   const channel = openChannel(address)
   let requests = 0
-  const count = (): void => void (requests += 1)
+  let session: ClientHttp2Session | undefined
+  const count = ({ stream }): void => {
+    requests += 1
+    session = stream.session
+  }
   subscribe(CREATED, count)
   onTestFinished(() => (unsubscribe(CREATED, count), channel[Symbol.asyncDispose]()))
   const ask = async (source: string, options: { timeoutMs?: number; signal?: AbortSignal } = {}): Promise<string> => {
     const call = { timeoutMs: 20_000, isPeriodic: true, ...options }
     return (await clientOf(ProbeServiceDefinition, channel).probe({ source, sentUs: 0n }, call)).region
   }
-  return { ask, requests: () => requests }
+  return { ask, channel, requests: () => requests, session: () => session }
 }
 
 /** The server repeats the source of a request. It answers "held" only when that is cancelled or released. */
@@ -49,6 +54,21 @@ it('periodic calls share one gRPC request, and an error keeps its details', asyn
   await expect(ask('refused')).rejects.toMatchObject({ code: 'NOT_CONTROLLER', details: { server: 's2' } })
   expect(requests()).toBe(1)
   expect(await ask('d')).toBe('d')
+})
+
+it('a channel that spares pings sends one only after a silence', async () => {
+  const { ask, channel, session } = await start()
+  /** As grpc-js does when its keepalive is due. */
+  const isSent = async (): Promise<boolean> => {
+    const { bytesWritten } = session().socket
+    await promisify(session().ping.bind(session()))()
+    return session().socket.bytesWritten > bytesWritten
+  }
+  await ask('a')
+  expect(await isSent()).toBe(true)
+  channel.sparePings()
+  await ask('b')
+  expect([await isSent(), await isSent()]).toEqual([false, true])
 })
 
 it('a slow call delays no other, and its late answer reaches no other', async () => {

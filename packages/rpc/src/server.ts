@@ -201,14 +201,14 @@ async function answerPeriodic(
 ): Promise<void> {
   using cut = new CutShort(call, closing)
   const visit = { headers: call.metadata, peer: call.getPeer() }
-  const certificate = callers.get(call.metadata)?.certificate
+  const { certificate, connection } = callers.get(call.metadata) ?? {}
   const answer = async (request: unknown): Promise<unknown> => {
     using own = new LinkedAbort(cut.signal)
     // Each request counts against the caller's rate, and a role may have been revoked since the stream began.
     const caller = await gate.admit(path, certificate, visit)
     return await gate.unary(path, request, { ...visit, caller, signal: own.signal })
   }
-  await answerPeriodically(call, { answer, statusOf: (error) => toStatus(error, hlc), draining })
+  await answerPeriodically(call, { answer, statusOf: (error) => toStatus(error, hlc), draining, connection })
 }
 
 async function answerStream(
