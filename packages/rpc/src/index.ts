@@ -30,3 +30,4 @@ export type { AnyHandler, Call, Caller, HandlersOf, Service } from './service.ts
 export { grpcTransport } from './grpc-transport.ts'
 export { decodeMessage, encodeMessage, receiveStamp, stampField } from './stamped-message.ts'
 export type { LoginTokens, RpcServer, ServeOptions, Transport, Via } from './transport.ts'
+export { callerContext } from './tls-credentials.ts'

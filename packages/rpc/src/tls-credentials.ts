@@ -7,13 +7,23 @@ import { getOrInsert } from '@meridian/topology'
 
 const contexts = new WeakMap<TlsPems, SecureContext | null>()
 
+/**
+ * The key exchanges that a caller offers. It makes a key for each one with a star. By default it also makes one for P-384, which
+ * no server of ours chooses, and which is a quarter of the work of both ends.
+ */
+const KEY_EXCHANGES = '*X25519MLKEM768:*X25519:P-256:P-384:P-521'
+
 /** Null if OpenSSL refuses the files: grpc-js then fails the attempt. */
-function contextOf(pems: TlsPems): SecureContext | null {
-  try {
-    return createSecureContext({ ...pems, ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] })
-  } catch {
-    return null
+export function callerContext(pems: TlsPems): SecureContext | null {
+  // OpenSSL refuses that list before version 3.5, and in FIPS mode.
+  for (const ecdhCurve of [KEY_EXCHANGES, 'auto']) {
+    try {
+      return createSecureContext({ ...pems, ecdhCurve, ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] })
+    } catch {
+      continue
+    }
   }
+  return null
 }
 
 /**
@@ -23,6 +33,6 @@ function contextOf(pems: TlsPems): SecureContext | null {
 export function tlsCredentials(tls: TlsIdentity, verify: VerifyOptions): ChannelCredentials {
   // If a later version of grpc-js renames this method, it makes its own contexts again.
   return Object.assign(experimental.createCertificateProviderChannelCredentials(tls, tls, verify), {
-    getLatestSecureContext: () => getOrInsert(contexts, tls.pems, () => contextOf(tls.pems)),
+    getLatestSecureContext: () => getOrInsert(contexts, tls.pems, () => callerContext(tls.pems)),
   })
 }
