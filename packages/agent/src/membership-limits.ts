@@ -1,6 +1,8 @@
 /** Time-outs of the calls that a node makes to its region. The lease time (L_N) comes from the region with each renewal. */
 export const MEMBERSHIP_LIMITS = {
   renewEveryMs: 2_000,
+  /** The same in a large region. It applies only if the node lease is long enough: see `renewalsPerLease`. */
+  largeRenewEveryMs: 3_000,
   /** Minimum number of renewals per lease, so that two of them may be lost. */
   renewalsPerLease: 3,
   /** A node asks for a lease that it can rely on until so long after its last lease read. */

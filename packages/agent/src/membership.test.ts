@@ -32,6 +32,8 @@ function world(leasesOnDemand = false, keepsRegionLeases = false) {
     heldMs: new Map<string, number>(),
     /** The servers that got a call, or would have if they were up. */
     dialled: [] as string[],
+    /** The servers that get a ping only while they are silent. */
+    spared: [] as string[],
     /** The server of the last stream of assignments. */
     watched: '',
     leaseMs: 6000,
@@ -91,6 +93,7 @@ function world(leasesOnDemand = false, keepsRegionLeases = false) {
       stream: (_service, _method, _request, { signal }) => stream(address, signal),
       holdOff: (ms) => void region.heldMs.set(address, clock.nowMs() + ms),
       stopRedialling: () => void region.calls.push(`stop dialling ${address}`),
+      sparePings: () => void region.spared.push(address),
       [Symbol.asyncDispose]: () => Promise.resolve(),
     }) as Channel
   const pool = new ChannelPool({ transport: { connect } as unknown as Transport })
@@ -152,6 +155,20 @@ test('slow answers do not delay the next renewal', async () => {
   await pass(1000)
   // Each pause is 2,320 ms here, and each answer takes 400 ms of it.
   expect(await pass(23_200)).toMatchObject({ renewals: 10 })
+})
+
+test.each([
+  ['small', 9000, undefined, 15, []],
+  ['large', 6000, 5000, 15, SERVERS],
+  ['large', 9000, 5000, 10, SERVERS],
+  ['large', 60_000, 5000, 10, SERVERS],
+])('a node of a %s region with a lease of %d ms', async (_, leaseMs, reconnectSpreadMs, renewals, spared) => {
+  const { region, pass } = world()
+  Object.assign(region, { leaseMs, reconnectSpreadMs })
+  await pass(1000)
+  // Each pause is 2,320 ms or 3,480 ms here.
+  expect(await pass(34_800)).toMatchObject({ renewals, held: true, isLeased: true })
+  expect(region.spared.toSorted()).toEqual(spared)
 })
 
 describe.each([0, 600, 1200, 1800])('the node lease holds, %d ms into a pause,', (ms) => {

@@ -139,6 +139,8 @@ export class Membership {
   #awaitedRevision: bigint | undefined
   /** From the last renewal. 0 in a small region. */
   #reconnectSpreadMs = 0
+  /** By how much the pause between renewals is longer than in a small region, ms. */
+  #rarerByMs = 0
   /** The pairs of the last confirmation that have an active schema version. */
   #demands: readonly (RangeGeneration & KeyspaceSchema)[] = []
 
@@ -319,7 +321,12 @@ export class Membership {
     let askedAllMs = -Infinity
     // The lease counts from the request. So does the pause, or a slow answer would leave less time for retries.
     const pause = (leaseMs: number, spentMs = 0): Promise<void> => {
-      const everyMs = Math.min(MEMBERSHIP_LIMITS.renewEveryMs, leaseMs / MEMBERSHIP_LIMITS.renewalsPerLease)
+      const { renewEveryMs, largeRenewEveryMs, renewalsPerLease } = MEMBERSHIP_LIMITS
+      const everyMs = Math.min(
+        this.#reconnectSpreadMs > 0 ? largeRenewEveryMs : renewEveryMs,
+        leaseMs / renewalsPerLease,
+      )
+      this.#rarerByMs = Math.max(0, everyMs - renewEveryMs)
       return this.#renewalSleep.wait(Math.max(0, everyMs * (0.8 + 0.4 * random()) - spentMs), signal)
     }
     for (let failures = 0; ;) {
@@ -359,6 +366,7 @@ export class Membership {
               signal: unneeded,
               isPeriodic: true,
             })
+            if (this.#reconnectSpreadMs === 0 && reconnectSpreadMs !== undefined) api.sparePings()
             this.#reconnectSpreadMs = reconnectSpreadMs ?? 0
             return { sentMs, leaseMs, question, confirmation, jumps, forgoesLease, isExtra }
           }),
@@ -432,7 +440,7 @@ export class Membership {
     for (let failures = 0, refusals = 0; ;) {
       const { atMs, server } = this.#confirmedWithRenewal
       const ends = ledPairs().map((pair) => regionLeases.validUntil(pair) - confirmReserveMs)
-      const restMs = ends.reduce((a, b) => Math.min(a, b), atMs + confirmReserveMs) - clock.nowMs()
+      const restMs = ends.reduce((a, b) => Math.min(a, b), atMs + confirmReserveMs + this.#rarerByMs) - clock.nowMs()
       if (restMs > 0) {
         failures = refusals = 0
         api.use(server)

@@ -150,6 +150,10 @@ export class RegionApi {
     }
   }
 
+  sparePings(): void {
+    for (const address of this.#addresses) this.#pool.channel(address).sparePings?.()
+  }
+
   /** Otherwise all nodes would connect to a server in the second in which it starts, although none needs it yet. */
   stopRedialling(): void {
     for (const address of this.#addresses) this.#pool.channel(address).stopRedialling?.()

@@ -1,5 +1,5 @@
 import type { Permission } from '@meridian/protocol'
-import { identityText, MeridianError } from '@meridian/topology'
+import { getOrInsert, identityText, MeridianError } from '@meridian/topology'
 import type { Identity } from '@meridian/topology'
 import type { Authorize } from './access-control.ts'
 
@@ -128,12 +128,12 @@ function processKindOf(path: string): keyof typeof PROCESS_LIMITS {
 
 /** The result tells how many calls are left to a name now. The caller takes its own from them. */
 function tokenBuckets(nowMs: () => number): (name: string, rate: Rate) => { left: number } {
-  const buckets = new Map<string, { left: number; readonly atMs: number }>()
+  const buckets = new Map<string, { left: number; atMs: number }>()
   return (name, { burst, perS }) => {
     const now = nowMs()
-    const { left, atMs } = buckets.get(name) ?? { left: burst, atMs: now }
-    const bucket = { left: Math.min(burst, left + ((now - atMs) / 1000) * perS), atMs: now }
-    buckets.set(name, bucket)
+    const bucket = getOrInsert(buckets, name, () => ({ left: burst, atMs: now }))
+    bucket.left = Math.min(burst, bucket.left + ((now - bucket.atMs) / 1000) * perS)
+    bucket.atMs = now
     return bucket
   }
 }

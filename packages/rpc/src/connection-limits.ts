@@ -34,6 +34,9 @@ export const CONNECTION_LIMITS: ConnectionLimits = {
   lookEveryMs: 1000,
 }
 
+/** With more callers than this, the connections are looked at less often in proportion. */
+const CALLERS_PER_LOOK = 1000
+
 interface OpenCall {
   /** Reflection sends requests as long as it likes, and periodic calls until the server ends their stream. */
   readonly hasOneRequest: boolean
@@ -81,14 +84,18 @@ export function limitConnections(server: Http2SecureServer, limits: ConnectionLi
     })
   })
 
+  let sinceLookMs = 0
   const looking = setInterval(() => {
+    sinceLookMs += limits.lookEveryMs
+    if (sinceLookMs * CALLERS_PER_LOOK < limits.lookEveryMs * callers.size) return
     for (const [caller, own] of callers) {
       const held = { calls: 0, bytes: 0 }
       for (const [socket, connection] of own) {
-        const limit = look(connection, held, limits)
+        const limit = look(connection, held, limits, sinceLookMs)
         if (limit !== undefined) close(caller, socket, limit)
       }
     }
+    sinceLookMs = 0
   }, limits.lookEveryMs).unref()
   server.once('close', () => clearInterval(looking))
 }
@@ -113,17 +120,18 @@ function look(
   connection: Connection,
   held: { calls: number; bytes: number },
   limits: ConnectionLimits,
+  sinceLookMs: number,
 ): keyof ConnectionLimits | undefined {
   let { calls, bytes } = held
   for (const [stream, call] of connection.calls) {
     const isSending = !stream.readableEnded
     const isAwaited = (isSending && call.hasOneRequest) || stream.writableLength >= stream.writableHighWaterMark
-    call.waitedMs = isAwaited ? call.waitedMs + limits.lookEveryMs : 0
+    call.waitedMs = isAwaited ? call.waitedMs + sinceLookMs : 0
     if (call.waitedMs > limits.messageMs) return 'messageMs'
     calls += 1
     bytes += stream.writableLength + stream.readableLength + (isSending ? call.receivedBytes : 0)
   }
-  if (connection.calls.size === 0) connection.idleMs += limits.lookEveryMs
+  if (connection.calls.size === 0) connection.idleMs += sinceLookMs
   if (connection.idleMs > limits.idleMs) return 'idleMs'
   if (calls > limits.callsPerCaller) return 'callsPerCaller'
   if (bytes > limits.bytesPerCaller) return 'bytesPerCaller'

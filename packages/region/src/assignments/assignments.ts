@@ -31,7 +31,7 @@ export interface AssignmentUpdate {
 const NOT_YET = 0n as Revision
 /** How often the revision is sent to a node whose shards do not change, ms. A large region takes longer. */
 const PROGRESS_MS = 2000
-const PROGRESS_MS_PER_NODE = 4
+const PROGRESS_MS_PER_NODE = 20
 /** Streams open at once while they are no more than the admissions of this time, ms. */
 const BURST_MS = 50
 /** Fixed cost of a message, counted in records. */

@@ -9,6 +9,8 @@ import type { RenewalAnswer, RenewalRequest } from './renewal-batcher.ts'
 
 /** A server makes at most one call in this time, ms. The first one after a pause is made at once. */
 const RELAY_EVERY_MS = 25
+/** The pause after a large batch is longer, ms. A call costs as much as dozens of its renewals, and they wait for a commit anyway. */
+const PAUSE_AFTER = { msPerRenewal: 4, msMax: 100 }
 /** How long a server tries to reach a controller, ms. Longer than a planned change of controller. */
 const RELAY_MS_MAX = 1200
 /** How long it waits for the answer of a busy controller, ms. A node waits as long, and asks other servers meanwhile. */
@@ -86,7 +88,8 @@ export class Relay {
         const [batch, lost] = [this.#waiting.splice(0), this.#lost.splice(0)]
         // Its answer waits for a commit. The next batch does not wait for that.
         scope.start('relay', () => this.#send(batch, lost, signal))
-        await clock.sleep(RELAY_EVERY_MS, signal).catch(() => {})
+        const pauseMs = Math.min(PAUSE_AFTER.msMax, PAUSE_AFTER.msPerRenewal * batch.length)
+        await clock.sleep(Math.max(RELAY_EVERY_MS, pauseMs), signal).catch(() => {})
       }
       this.#isSending = false
     })
