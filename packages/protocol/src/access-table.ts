@@ -419,8 +419,7 @@ export const ACCESS: AccessTable = {
   },
   OrderRelayService: {
     watchRelayedOrders: { processes: { server: 'region' } },
-    openOrders: { processes: { server: 'region' } },
-    closeOrders: { processes: { server: 'region' } },
+    changeWatchers: { processes: { server: 'region' } },
     relayReports: { processes: { server: 'region' } },
   },
   NodeQuestionService: {

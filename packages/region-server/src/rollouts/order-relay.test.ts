@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { aborted, LinkedAbort, silentLogger, systemClock } from '@meridian/loop'
 import { TargetServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, clientOf, serve } from '@meridian/rpc'
@@ -10,6 +11,7 @@ import type { RolloutParts } from './start-rollout.ts'
 import type { Watcher } from './target-board.ts'
 
 const SOON = { timeout: 30_000 }
+const MANY = Array.from({ length: 300 }, (_, at) => `m${at}`)
 
 /** A controller, and the server to which the nodes `n1` and `n2` are connected. */
 async function region(open: AsyncDisposableStack, { isLarge = true, isOlder = false } = {}) {
@@ -33,7 +35,7 @@ async function region(open: AsyncDisposableStack, { isLarge = true, isOlder = fa
     const parts = {
       isLarge: () => isLarge,
       controller: { controllerAddress },
-      regionView: { nodes: new Set(['n1', 'n2']) },
+      regionView: { nodes: new Set(['n1', 'n2', ...MANY]) },
       rollouts: {
         board: controllerAddress === undefined ? board : undefined,
         relay: new OrderRelay({ pool, clock: systemClock }),
@@ -69,6 +71,23 @@ it('nodes get their orders and report through their own server, and count as con
   await expect.poll(() => [...connected], SOON).toEqual(['n2'])
   await home[Symbol.asyncDispose]()
   await expect.poll(() => connected.size, SOON).toBe(0)
+})
+
+it('the streams of many nodes begin and end with few calls to the controller', async () => {
+  await using open = new AsyncDisposableStack()
+  const { connected, watch } = await region(open)
+  await watch('n1').next()
+  let calls = 0
+  const count = ({ headers }) => void (calls += Number(headers[':path'].includes('OrderRelayService')))
+  subscribe('http2.client.stream.created', count)
+  open.defer(() => void unsubscribe('http2.client.stream.created', count))
+  const cuts = MANY.map(() => new AbortController())
+  await Promise.all(MANY.map((id, at) => watch(id, cuts[at].signal).next()))
+  expect(connected.size).toBe(301)
+  for (const cut of cuts) cut.abort()
+  await expect.poll(() => [...connected], SOON).toEqual(['n1'])
+  expect(calls).toBeGreaterThan(1)
+  expect(calls).toBeLessThan(MANY.length / 2)
 })
 
 it.each(['ends its term', 'stops'])(

@@ -3,13 +3,16 @@
 import { InterruptibleSleep, LinkedAbort, unlessAborted } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { decodeErrorDetails, OrderRelayServiceDefinition } from '@meridian/protocol'
-import type { OpenOrdersRequest, RelayReportsRequest, WatchOrdersResponse } from '@meridian/protocol'
+import type { RelayedWatcher, RelayReportsRequest, WatcherChange, WatchOrdersResponse } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
 
 const CALL_MS = 10_000
-const CLOSE_AGAIN_MS = 1000
+/** In one call. After a partition, thousands of streams end or begin at once. */
+const CHANGES_MAX = 512
+/** The pause after a call with several changes, ms. */
+const GATHER_MS = 100
 
 export interface OrderRelayOptions {
   readonly pool: Pick<ChannelPool, 'channel'>
@@ -24,6 +27,9 @@ interface Link {
   readonly end: AbortController
   /** The calls of `watch` that run. */
   users: number
+  /** Not sent yet. */
+  readonly changes: WatcherChange[]
+  readonly changed: InterruptibleSleep
   /** By ticket. */
   readonly nodes: Map<number, (told: WatchOrdersResponse | MeridianError) => void>
 }
@@ -41,31 +47,33 @@ export class OrderRelay {
   /** @throws MeridianError as the controller's stream does; another one if the controller is not reached, or is of 0.7.0 */
   async *watch(
     controller: string,
-    node: Omit<OpenOrdersRequest, 'link' | 'ticket'>,
+    watcher: RelayedWatcher,
     signal: AbortSignal,
   ): AsyncGenerator<WatchOrdersResponse, never> {
     const link = this.#linkTo(controller)
     using _ = this.#using(link)
     using end = new LinkedAbort(signal, link.end.signal)
-    const names = { link: await unlessAborted(link.name.promise, end.signal), ticket: (this.#tickets += 1) }
+    const ticket = (this.#tickets += 1)
+    const tell = (change: WatcherChange['watcher']): void => {
+      link.changes.push({ ticket, watcher: change })
+      link.changed.interrupt()
+    }
     const rest = new InterruptibleSleep(this.#options.clock)
     const unsent: WatchOrdersResponse[] = []
-    link.nodes.set(names.ticket, (told) => {
+    link.nodes.set(ticket, (told) => {
       if (told instanceof MeridianError) return end.abort(told)
       unsent[0] = told
       rest.interrupt()
     })
-    // The node cannot cancel this call, so `closeOrders` does not overtake it.
-    const opened = link.client.openOrders({ ...names, ...node }, { timeoutMs: CALL_MS, signal: link.end.signal })
+    tell(watcher)
     try {
-      await opened
       for (;;) {
         await rest.wait(Infinity, end.signal)
         yield* unsent.splice(0)
       }
     } finally {
-      link.nodes.delete(names.ticket)
-      void this.#close(link, names)
+      link.nodes.delete(ticket)
+      tell(undefined)
     }
   }
 
@@ -76,13 +84,16 @@ export class OrderRelay {
     return client !== undefined
   }
 
-  /** Until the controller has heard of it, it counts the node as connected. */
-  async #close({ client, end: { signal } }: Link, names: Pick<OpenOrdersRequest, 'link' | 'ticket'>): Promise<void> {
-    while (!signal.aborted) {
-      try {
-        return void (await client.closeOrders(names, { timeoutMs: CALL_MS, signal }))
-      } catch {
-        await this.#options.clock.sleep(CLOSE_AGAIN_MS, signal).catch(() => {})
+  /** One call at a time, so that no change overtakes another. Until the controller has heard of an end, it counts the node as connected. */
+  async #sendChanges(link: Link): Promise<never> {
+    const { signal } = link.end
+    const name = await unlessAborted(link.name.promise, signal)
+    for (;;) {
+      const changes = link.changes.splice(0, CHANGES_MAX)
+      if (changes.length === 0) await link.changed.wait(Infinity, signal)
+      else {
+        await link.client.changeWatchers({ link: name, changes }, { timeoutMs: CALL_MS, signal })
+        if (changes.length > 1) await this.#options.clock.sleep(GATHER_MS, signal)
       }
     }
   }
@@ -106,22 +117,29 @@ export class OrderRelay {
     if (this.#link?.address === address) return this.#link
     this.#link?.end.abort(new MeridianError('UNAVAILABLE', 'the region has another controller'))
     const client = clientOf(OrderRelayServiceDefinition, this.#options.pool.channel(address))
-    const end = new AbortController()
-    this.#link = { address, client, name: Promise.withResolvers(), end, users: 0, nodes: new Map() }
-    void this.#follow(this.#link)
-    return this.#link
+    const [end, changed] = [new AbortController(), new InterruptibleSleep(this.#options.clock)]
+    const link: Link = {
+      address,
+      client,
+      name: Promise.withResolvers(),
+      end,
+      users: 0,
+      changes: [],
+      changed,
+      nodes: new Map(),
+    }
+    for (const loop of [this.#follow(link), this.#sendChanges(link)])
+      loop.catch((error: unknown) => this.#end(link, error))
+    this.#link = link
+    return link
   }
 
-  async #follow(link: Link): Promise<void> {
-    try {
-      for await (const told of link.client.watchRelayedOrders({}, { signal: link.end.signal })) {
-        const { ticket, orders, error, message } = told
-        link.name.resolve(told.link)
-        link.nodes.get(ticket)?.(orders ?? decodeErrorDetails(error, message) ?? new MeridianError('INTERNAL', message))
-      }
-      throw new MeridianError('UNAVAILABLE', 'the stream of orders ended')
-    } catch (error) {
-      this.#end(link, error)
+  async #follow(link: Link): Promise<never> {
+    for await (const told of link.client.watchRelayedOrders({}, { signal: link.end.signal })) {
+      const { ticket, orders, error, message } = told
+      link.name.resolve(told.link)
+      link.nodes.get(ticket)?.(orders ?? decodeErrorDetails(error, message) ?? new MeridianError('INTERNAL', message))
     }
+    throw new MeridianError('UNAVAILABLE', 'the stream of orders ended')
   }
 }

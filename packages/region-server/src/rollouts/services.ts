@@ -69,15 +69,22 @@ export function rolloutServices(parts: () => RolloutParts): Service[] {
     }),
     implement(OrderRelayServiceDefinition, {
       watchRelayedOrders: (_, { signal }) => parts().rollouts.relayed.watch(signal),
-      openOrders: ({ link, ticket, caller, nodeId: id, kinds }) =>
+      changeWatchers: ({ link, changes }) =>
         Promise.try(() => {
-          const watcher = { id: nodeId(id), caller, client: '', kinds, subjects: [] }
-          parts().rollouts.relayed.open(link, ticket, (signal) => ownOrders(parts(), watcher, signal))
-          return {}
-        }),
-      closeOrders: ({ link, ticket }) =>
-        Promise.try(() => {
-          parts().rollouts.relayed.close(link, ticket)
+          const { relayed } = parts().rollouts
+          for (const { ticket, watcher: node } of changes) {
+            if (node === undefined) relayed.close(link, ticket)
+            else {
+              const watcher = {
+                id: nodeId(node.nodeId),
+                caller: node.caller,
+                client: '',
+                kinds: node.kinds,
+                subjects: [],
+              }
+              relayed.open(link, ticket, (signal) => ownOrders(parts(), watcher, signal))
+            }
+          }
           return {}
         }),
       relayReports: ({ caller, nodeId: id, session, reports }) =>

@@ -8,7 +8,7 @@ const region = regionId('eu')
 const next = { number: 1, digest: 'd1', label: '1' }
 
 /** The last wave of a rollout. */
-function open(change: object = {}) {
+function open(change: object = {}, catchUp = () => Promise.resolve()) {
   const rollout = { operation: 'r', state: 'running', stage: 'expand', waves: [], wave: 0, without: [], attempt: 1 }
   const record = { subject: 'parameters/web', nodes: false, active: NO_VERSION, next, ...rollout, ...change }
   const clock = new ManualClock()
@@ -17,7 +17,7 @@ function open(change: object = {}) {
     clock,
     globalView: { subjects: new Map([[record.subject, record]]), isRestoring: false, subscribe: () => () => {} },
     regionView: { nodes: new Map(), nodeRecords: () => [] },
-    ownership: { catchUp: () => Promise.resolve() },
+    ownership: { catchUp },
   })
   const follow = async (client: string | undefined) => {
     const watcher = { id: 'app:a', caller: client ?? '', client, kinds: [], subjects: [record.subject] }
@@ -57,6 +57,25 @@ test('a target that vanishes is missed, and no other caller takes its place; a r
   await (await follow('web')).end()
   await expect(follow('shop')).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(states()).toEqual(['silent'])
+})
+
+test('streams share reads of the global tier, but none that began before them', async () => {
+  const reads: PromiseWithResolvers<void>[] = []
+  const { board, record, clock } = open({}, () => reads[reads.push(Promise.withResolvers()) - 1].promise)
+  const confirmed: number[] = []
+  for (let at = 0; at < 50; at += 1) {
+    const watcher = { id: `app:${at}`, caller: '', client: undefined, kinds: [], subjects: [record.subject] }
+    const stream = board.watch(watcher, new AbortController().signal)
+    await stream.next()
+    void stream.next().then(() => confirmed.push(at))
+    await clock.advance(1)
+  }
+  reads[0].resolve()
+  await clock.advance(1)
+  expect(confirmed).toEqual([0])
+  reads[1].resolve()
+  await clock.advance(1)
+  expect([reads.length, confirmed.length]).toEqual([2, 50])
 })
 
 test('a new controller waits for the applications of the sets that it has found', async () => {

@@ -1,4 +1,4 @@
-import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
+import { InterruptibleSleep, LinkedAbort, unlessAborted } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import type { GlobalView, OwnershipService } from '@meridian/global'
 import type { TargetOrder, TargetReport, WatchOrdersResponse } from '@meridian/protocol'
@@ -59,6 +59,9 @@ export class TargetBoard implements Disposable {
   readonly #sinceMs: number
   /** The subjects that an earlier controller may have given orders for. */
   readonly #inherited: ReadonlySet<string>
+  readonly #over = new AbortController()
+  /** The last read of the global tier that was asked for, and whether it still waits for the one before. */
+  #read = { done: Promise.resolve(), isWaiting: false }
   #sessions = 0
   #applications = 0
 
@@ -87,7 +90,7 @@ export class TargetBoard implements Disposable {
     try {
       yield { session, region, orders: this.#ordersOf(watcher), unconfirmed: true }
       // An earlier server may have sent newer orders than this view has. An old one could take back an active version.
-      await this.#catchUp(end.signal)
+      await unlessAborted(this.#catchUp(), end.signal)
       for (let told: string | undefined; ; await stream.rest.wait(Infinity, end.signal)) {
         const orders = this.#ordersOf(watcher)
         const text = JSON.stringify(orders)
@@ -173,14 +176,27 @@ export class TargetBoard implements Disposable {
     this.#unsubscribe()
     const why = new MeridianError('NOT_CONTROLLER', 'This server is no longer the controller of the region.')
     for (const { stream } of this.#entries.values()) stream?.end.abort(why)
+    this.#over.abort(why)
   }
 
-  async #catchUp(signal: AbortSignal): Promise<void> {
-    for (;;) {
+  /** Resolves after a read that begins after this call. Streams share it: thousands of nodes may return at once. */
+  #catchUp(): Promise<void> {
+    if (!this.#read.isWaiting) {
+      const done = this.#read.done.then(() => {
+        this.#read.isWaiting = false
+        return this.#readGlobalTier(this.#over.signal)
+      })
+      this.#read = { done, isWaiting: true }
+    }
+    return this.#read.done
+  }
+
+  async #readGlobalTier(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
       try {
         return await this.#sources.ownership.catchUp(signal)
       } catch {
-        await this.#sources.clock.sleep(AGAIN_MS, signal)
+        await this.#sources.clock.sleep(AGAIN_MS, signal).catch(() => {})
       }
     }
   }

@@ -43,7 +43,7 @@ export interface WatchRelayedOrdersRequest {
 export interface WatchRelayedOrdersResponse {
   /** Names this stream in other calls. The first message has nothing else. */
   link: string;
-  /** As in `OpenOrdersRequest`. */
+  /** As in `WatcherChange`. */
   ticket: number;
   /** Replaces earlier orders with this ticket, so those may be left out. */
   orders:
@@ -54,10 +54,20 @@ export interface WatchRelayedOrdersResponse {
   message: string;
 }
 
-export interface OpenOrdersRequest {
+export interface ChangeWatchersRequest {
   link: string;
+  /** In the order in which they happened. */
+  changes: WatcherChange[];
+}
+
+export interface WatcherChange {
   /** The calling server numbers the streams of its nodes, from 1. */
   ticket: number;
+  /** Absent: that stream has ended. */
+  watcher: RelayedWatcher | undefined;
+}
+
+export interface RelayedWatcher {
   /** The identity in the node's certificate. Empty without TLS. */
   caller: string;
   /** As in `WatchOrdersRequest`. */
@@ -65,19 +75,11 @@ export interface OpenOrdersRequest {
   kinds: string[];
 }
 
-export interface OpenOrdersResponse {
-}
-
-export interface CloseOrdersRequest {
-  link: string;
-  ticket: number;
-}
-
-export interface CloseOrdersResponse {
+export interface ChangeWatchersResponse {
 }
 
 export interface RelayReportsRequest {
-  /** As in `OpenOrdersRequest`. */
+  /** As in `RelayedWatcher`. */
   caller: string;
   /** As in `SendReportsRequest`. */
   nodeId: string;
@@ -495,31 +497,22 @@ export const WatchRelayedOrdersResponse: MessageFns<WatchRelayedOrdersResponse> 
   },
 };
 
-function createBaseOpenOrdersRequest(): OpenOrdersRequest {
-  return { link: "", ticket: 0, caller: "", nodeId: "", kinds: [] };
+function createBaseChangeWatchersRequest(): ChangeWatchersRequest {
+  return { link: "", changes: [] };
 }
 
-export const OpenOrdersRequest: MessageFns<OpenOrdersRequest> = {
-  encode(message: OpenOrdersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+export const ChangeWatchersRequest: MessageFns<ChangeWatchersRequest> = {
+  encode(message: ChangeWatchersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.link !== "") {
       writer.uint32(10).string(message.link);
     }
-    if (message.ticket !== 0) {
-      writer.uint32(16).uint32(message.ticket);
-    }
-    if (message.caller !== "") {
-      writer.uint32(26).string(message.caller);
-    }
-    if (message.nodeId !== "") {
-      writer.uint32(34).string(message.nodeId);
-    }
-    for (const v of message.kinds) {
-      writer.uint32(42).string(v!);
+    for (const v of message.changes) {
+      WatcherChange.encode(v!, writer.uint32(18).fork()).join();
     }
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): OpenOrdersRequest {
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeWatchersRequest {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -528,7 +521,7 @@ export const OpenOrdersRequest: MessageFns<OpenOrdersRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOpenOrdersRequest();
+      const message = createBaseChangeWatchersRequest();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -541,31 +534,132 @@ export const OpenOrdersRequest: MessageFns<OpenOrdersRequest> = {
             continue;
           }
           case 2: {
-            if (tag !== 16) {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.changes.push(WatcherChange.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWatcherChange(): WatcherChange {
+  return { ticket: 0, watcher: undefined };
+}
+
+export const WatcherChange: MessageFns<WatcherChange> = {
+  encode(message: WatcherChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ticket !== 0) {
+      writer.uint32(8).uint32(message.ticket);
+    }
+    if (message.watcher !== undefined) {
+      RelayedWatcher.encode(message.watcher, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatcherChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatcherChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
               break;
             }
 
             message.ticket = reader.uint32();
             continue;
           }
-          case 3: {
-            if (tag !== 26) {
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.watcher = RelayedWatcher.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRelayedWatcher(): RelayedWatcher {
+  return { caller: "", nodeId: "", kinds: [] };
+}
+
+export const RelayedWatcher: MessageFns<RelayedWatcher> = {
+  encode(message: RelayedWatcher, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.caller !== "") {
+      writer.uint32(10).string(message.caller);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    for (const v of message.kinds) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RelayedWatcher {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRelayedWatcher();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
               break;
             }
 
             message.caller = reader.string();
             continue;
           }
-          case 4: {
-            if (tag !== 34) {
+          case 2: {
+            if (tag !== 18) {
               break;
             }
 
             message.nodeId = reader.string();
             continue;
           }
-          case 5: {
-            if (tag !== 42) {
+          case 3: {
+            if (tag !== 26) {
               break;
             }
 
@@ -585,16 +679,16 @@ export const OpenOrdersRequest: MessageFns<OpenOrdersRequest> = {
   },
 };
 
-function createBaseOpenOrdersResponse(): OpenOrdersResponse {
+function createBaseChangeWatchersResponse(): ChangeWatchersResponse {
   return {};
 }
 
-export const OpenOrdersResponse: MessageFns<OpenOrdersResponse> = {
-  encode(_: OpenOrdersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+export const ChangeWatchersResponse: MessageFns<ChangeWatchersResponse> = {
+  encode(_: ChangeWatchersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): OpenOrdersResponse {
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeWatchersResponse {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -603,99 +697,7 @@ export const OpenOrdersResponse: MessageFns<OpenOrdersResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOpenOrdersResponse();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-};
-
-function createBaseCloseOrdersRequest(): CloseOrdersRequest {
-  return { link: "", ticket: 0 };
-}
-
-export const CloseOrdersRequest: MessageFns<CloseOrdersRequest> = {
-  encode(message: CloseOrdersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.link !== "") {
-      writer.uint32(10).string(message.link);
-    }
-    if (message.ticket !== 0) {
-      writer.uint32(16).uint32(message.ticket);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): CloseOrdersRequest {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCloseOrdersRequest();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.link = reader.string();
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.ticket = reader.uint32();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-};
-
-function createBaseCloseOrdersResponse(): CloseOrdersResponse {
-  return {};
-}
-
-export const CloseOrdersResponse: MessageFns<CloseOrdersResponse> = {
-  encode(_: CloseOrdersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): CloseOrdersResponse {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCloseOrdersResponse();
+      const message = createBaseChangeWatchersResponse();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -984,21 +986,12 @@ export const OrderRelayServiceDefinition = {
       responseStream: true,
       options: {},
     },
-    /** A node has called `WatchOrders`. */
-    openOrders: {
-      name: "OpenOrders",
-      requestType: OpenOrdersRequest as typeof OpenOrdersRequest,
+    /** Nodes have called `WatchOrders`, or such calls have ended. */
+    changeWatchers: {
+      name: "ChangeWatchers",
+      requestType: ChangeWatchersRequest as typeof ChangeWatchersRequest,
       requestStream: false,
-      responseType: OpenOrdersResponse as typeof OpenOrdersResponse,
-      responseStream: false,
-      options: {},
-    },
-    /** That call has ended. */
-    closeOrders: {
-      name: "CloseOrders",
-      requestType: CloseOrdersRequest as typeof CloseOrdersRequest,
-      requestStream: false,
-      responseType: CloseOrdersResponse as typeof CloseOrdersResponse,
+      responseType: ChangeWatchersResponse as typeof ChangeWatchersResponse,
       responseStream: false,
       options: {},
     },
