@@ -122,6 +122,15 @@ describe('the brake', () => {
     expect(look(waiting, 10_500, 1, 10)).toMatchObject([{ on: undefined }, ['n0']])
   })
 
+  it('declares none of 5,000 nodes dead if their servers take back only 30 a second', () => {
+    let [brake] = look(BRAKE_OFF, 0, 5000, 10_000)
+    for (let [nowMs, silent] = [3000, 4910]; silent > 0; nowMs += 3000, silent -= 90) {
+      const [next, given] = look(brake, nowMs, silent, 10_000)
+      expect(given, `at ${nowMs} ms`).toEqual([])
+      brake = next
+    }
+  })
+
   it('lets nodes that keep coming and going delay a verdict by a minute at most', () => {
     let [brake] = look(BRAKE_OFF, 0, 6, 20)
     const fell: number[] = []

@@ -6,6 +6,8 @@
 
 /** A grace period ends after this many times its length, so that nodes which keep coming and going cannot shield a dead one. */
 const EXTENSIONS_MAX = 6
+/** It may also last this long for each node that was missing at its start, ms. Busy servers take back 50 to 300 nodes a second. */
+const MS_PER_MISSING_NODE = 40
 /** So many returns are a recovery, however many nodes are missing. The handshakes of a tenth of 5,000 nodes take seconds. */
 const RETURNS_ENOUGH = 100
 
@@ -13,7 +15,7 @@ export interface Recovery {
   /** The most nodes that were missing at once since the last return. Those that were declared dead since do not count. */
   readonly missing: number
   /** Stays set after `untilMs` until a node is declared dead, a partition is held or the brake is off, so that no second one can follow at once. */
-  readonly grace?: { readonly sinceMs: number; readonly untilMs: number }
+  readonly grace?: { readonly untilMs: number; readonly latestMs: number }
 }
 
 export const isInGrace = (recovery: Recovery | undefined, nowMs: number): boolean =>
@@ -27,6 +29,7 @@ export function noteReturns(before: Recovery, missing: number, nowMs: number, gr
   const returned = before.missing - missing
   if (returned * 10 <= before.missing && returned < RETURNS_ENOUGH)
     return { ...before, missing: Math.max(missing, before.missing) }
-  const sinceMs = before.grace?.sinceMs ?? nowMs
-  return { missing, grace: { sinceMs, untilMs: Math.min(nowMs + graceMs, sinceMs + EXTENSIONS_MAX * graceMs) } }
+  const latestMs =
+    before.grace?.latestMs ?? nowMs + Math.max(EXTENSIONS_MAX * graceMs, MS_PER_MISSING_NODE * before.missing)
+  return { missing, grace: { untilMs: Math.min(nowMs + graceMs, latestMs), latestMs } }
 }
