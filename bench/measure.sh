@@ -37,7 +37,7 @@ measure console console --rounds 3 --seconds 18
 measure tls tls --rounds 2
 measure split-1000 split --rounds 12
 measure repair-300-300 repair --shards 300 --megabytes 300 --no-balance
-measure scale scale --nodes 1000 --full-nodes 90 --calm 15
+measure scale scale --calm 30
 measure operations operations --rounds 2
 measure transfer transfer --transfers 10
 measure failover-6000 failover --kills 8

@@ -147,12 +147,16 @@ export function addBenchCommands(program: Command): void {
     .summary('Run a region of many nodes through faults.')
     .description(
       'Runs etcd, NATS, three region servers and a router with mTLS. The nodes have real connections, but no data, and those beyond --full-nodes are light ones. A node dies, half ' +
-        'of the nodes are cut off for 12 s, NATS and the servers restart, and a zone is lost. Exit code 6 if a live node is declared dead, or the controller loses its election.',
+        'of the nodes are cut off for 12 s, and NATS restarts. With up to 1,000 nodes, the servers then restart and a zone is lost. The default size needs Linux, 16 GB of memory and 15 minutes. Exit code 6 if a live node is declared dead, or the controller loses its election.',
     )
     .option('--shards <n>', 'number of shards (default: 100 for each node)')
-    .option('--nodes <n>', 'number of simulated nodes (default: 300, or fewer for few shards)')
+    .option('--nodes <n>', 'number of simulated nodes (default: 10000, or fewer for few shards)')
     .option('--full-nodes <n>', 'how many of them run the code of a node', '300')
-    .option('--calm <seconds>', 'length of each of the five pauses between faults', '90')
+    .option('--calm <seconds>', 'length of each pause between faults', '90')
+    .option(
+      '--all-faults',
+      'restart the servers and lose a zone with more than 1,000 nodes too; 10,000 need more than two cores',
+    )
     .option('--base-port <port>', 'first port of the region', '28000')
     .option('--out <dir>', 'folder for scale.jsonl (default: bench/results)')
     .addHelpText('after', '\nExample:\n  meridian bench scale --shards 100000 --nodes 1000 --calm 10')

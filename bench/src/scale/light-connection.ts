@@ -5,21 +5,29 @@ import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 
 import { connect } from 'node:net'
 import type { Readable } from 'node:stream'
 import tls from 'node:tls'
-import type { SecureContext } from 'node:tls'
+import type { SecureContext, TLSSocket } from 'node:tls'
 import { splitHostPort } from '@meridian/deploy'
 import { decodeErrorDetails } from '@meridian/protocol'
+import { WorkGate } from '@meridian/region'
 import { encodeMessage, methodPath } from '@meridian/rpc'
 import type { MessageType, MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
 
 export const LOOPBACK = '127.0.0.1'
 export const GRPC_CONTENT = { 'content-type': 'application/grpc' } as const
-/** As a full node does. */
+/** As a full node of a large region does, it sends a ping if nothing has arrived in this time, ms. */
 const PING_EVERY_MS = 2500
 const WINDOW_BYTES = 8 * 1024 * 1024
 /** A flag, and the length of the message. */
 const HEAD_BYTES = 5
 const NOTHING = Buffer.alloc(0)
+
+/**
+ * Nodes begin to connect a few at a time, and in between the process reads its sockets. On machines of their own, no node would
+ * wait with its renewal or its handshake until thousands of others have sent their first message.
+ */
+const beginning = new WorkGate()
+const COST_OF_CONNECTING = 64
 
 export function framed<T>(type: MessageType<T>, message: T): Buffer {
   const bytes = encodeMessage(type, message, undefined)
@@ -52,15 +60,24 @@ export class LightConnection {
   readonly server: string
   readonly #session: ClientHttp2Session
 
-  private constructor(server: string, session: ClientHttp2Session) {
+  private constructor(server: string, session: ClientHttp2Session, socket: TLSSocket) {
     this.server = server
     this.#session = session
-    const pinging = setInterval(() => this.isOpen && session.ping(() => {}), PING_EVERY_MS)
+    let bytesSeen = 0
+    const pinging = setInterval(() => {
+      if (!this.isOpen) return
+      if (socket.bytesRead === bytesSeen) session.ping(() => {})
+      bytesSeen = socket.bytesRead
+    }, PING_EVERY_MS)
     session.on('error', () => {}).once('close', () => clearInterval(pinging))
   }
 
   /** @param localAddress a loopback address. @throws Error if there is no connection or no handshake */
   static async open(server: string, localAddress: string, secureContext: SecureContext): Promise<LightConnection> {
+    await beginning.run(
+      () => {},
+      () => COST_OF_CONNECTING,
+    )
     const plain = connect({ host: LOOPBACK, port: splitHostPort(server).port, localAddress, noDelay: true })
     await once(plain, 'connect')
     plain.on('error', () => {})
@@ -69,7 +86,7 @@ export class LightConnection {
       socket.once('secureConnect', resolve).on('error', reject).once('close', reject),
     )
     const options = { createConnection: () => socket, settings: { initialWindowSize: WINDOW_BYTES } }
-    return new LightConnection(server, http2.connect(`https://${server}`, options))
+    return new LightConnection(server, http2.connect(`https://${server}`, options), socket)
   }
 
   get isOpen(): boolean {

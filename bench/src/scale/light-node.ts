@@ -3,7 +3,6 @@ import { createSecureServer } from 'node:http2'
 import type { Http2SecureServer, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createSecureContext } from 'node:tls'
 import type { SecureContext } from 'node:tls'
 import { MEMBERSHIP_LIMITS, serversFor } from '@meridian/agent'
 import { backoffMs, systemClock } from '@meridian/loop'
@@ -15,21 +14,20 @@ import {
   TargetServiceDefinition,
 } from '@meridian/protocol'
 import type { RenewNodeResponse, WatchAssignmentsResponse } from '@meridian/protocol'
-import { nodeEpoch, RELEASE } from '@meridian/topology'
+import { callerContext } from '@meridian/rpc'
+import { MeridianError, nodeEpoch, RELEASE } from '@meridian/topology'
 import type { NodeEpoch } from '@meridian/topology'
 import { DatalessNode } from './dataless-node.ts'
 import { framed, GRPC_CONTENT, LightConnection, LOOPBACK } from './light-connection.ts'
 import type { LightCall } from './light-connection.ts'
 
 const { registerNode, renewNode, watchAssignments } = NodeServiceDefinition.methods
-const { renewEveryMs, homeEveryMs, retryDelayMsMin, retryDelayMsMax } = MEMBERSHIP_LIMITS
+const { renewEveryMs, largeRenewEveryMs, renewalsPerLease, homeEveryMs, retryDelayMsMin, retryDelayMsMax } =
+  MEMBERSHIP_LIMITS
 const BACKOFF = { delayMsMin: retryDelayMsMin, delayMsMax: retryDelayMsMax }
-/** As a full node does, it begins a new stream for its renewals after this time, ms. */
-const RENEWAL_STREAM_MS = 25_000
 const NO_POSITIONS = framed(GetPositionsResponse, GetPositionsResponse.decode(new Uint8Array()))
 
 interface RenewalStream extends LightCall {
-  readonly untilMs: number
   /** Of the renewal that waits for its answer. */
   sentMs?: number | undefined
 }
@@ -60,6 +58,7 @@ export class LightNode extends DatalessNode {
   #isBehind = false
   #applied = { revision: 0n, digest: 0n }
   #spreadMs = 0
+  #renewEveryMs: number = renewEveryMs
 
   /** @param isCut whether each attempt to connect would fail now */
   constructor(id: string, place: number, servers: readonly string[], pems: TlsPems, isCut: () => boolean) {
@@ -67,7 +66,9 @@ export class LightNode extends DatalessNode {
     this.#servers = serversFor(id, servers)
     // A server limits the handshakes of one address.
     this.#localAddress = `127.1.${Math.floor(place / 250)}.${1 + (place % 250)}`
-    this.#context = createSecureContext(pems)
+    const context = callerContext(pems)
+    if (context === null) throw new MeridianError('CONFIG_INVALID', `the certificate of ${id} cannot be used`)
+    this.#context = context
     this.#isCut = isCut
     this.#listener = createSecureServer({ ...pems, requestCert: true })
       .on('stream', (stream, headers) => this.#answer(stream, headers[':path'] ?? ''))
@@ -197,10 +198,7 @@ export class LightNode extends DatalessNode {
     this.#isRenewalDue = this.#renewals?.sentMs !== undefined
     if (this.#isRenewalDue) return
     clearTimeout(this.#renewalTimer)
-    if (this.#renewals === undefined || sentMs > this.#renewals.untilMs) {
-      this.#renewals?.stream.end()
-      this.#renewals = this.#openRenewals(connection)
-    }
+    this.#renewals ??= this.#openRenewals(connection)
     this.#renewals.sentMs = sentMs
     this.#isBehind = false
     const ranges = this.pairs.map(({ rangeId, generation }) => ({ rangeId, generation, remainingMs: 0 }))
@@ -210,7 +208,7 @@ export class LightNode extends DatalessNode {
 
   #openRenewals(connection: LightConnection): RenewalStream {
     const planNext = (sentMs: number): void => {
-      const pauseMs = renewEveryMs * (0.8 + 0.4 * Math.random()) - (systemClock.nowMs() - sentMs)
+      const pauseMs = this.#renewEveryMs * (0.8 + 0.4 * Math.random()) - (systemClock.nowMs() - sentMs)
       clearTimeout(this.#renewalTimer)
       this.#renewalTimer = setTimeout(() => this.#renew(), this.#isRenewalDue ? 0 : Math.max(0, Math.round(pauseMs)))
     }
@@ -219,10 +217,14 @@ export class LightNode extends DatalessNode {
       renewals.sentMs = undefined
       this.lease.granted(sentMs, leaseMs)
       this.#spreadMs = reconnectSpreadMs
+      this.#renewEveryMs = Math.min(
+        reconnectSpreadMs > 0 ? largeRenewEveryMs : renewEveryMs,
+        leaseMs / renewalsPerLease,
+      )
       planNext(sentMs)
     }
     const call = connection.call(NodeServiceDefinition, renewNode, granted, '-periodic')
-    const renewals: RenewalStream = { ...call, untilMs: systemClock.nowMs() + RENEWAL_STREAM_MS }
+    const renewals: RenewalStream = { ...call }
     void call.ended.then(({ code, details }) => {
       if (this.#renewals !== renewals) return
       this.#renewals = undefined
@@ -234,7 +236,7 @@ export class LightNode extends DatalessNode {
       this.#isBehind = details['behind'] !== undefined
       this.#isRenewalDue ||= this.#isBehind && BigInt(details['behind'] ?? 0) <= this.#applied.revision
       // Like a full node, it tries again soon after any other failure.
-      if (renewals.sentMs !== undefined) planNext(renewals.sentMs - (this.#isBehind ? 0 : renewEveryMs / 2))
+      if (renewals.sentMs !== undefined) planNext(renewals.sentMs - (this.#isBehind ? 0 : this.#renewEveryMs / 2))
     })
     return renewals
   }

@@ -5,6 +5,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readPems, silentLogger, TlsIdentity } from '@meridian/loop'
 import { limitConnects } from '@meridian/rpc'
+import { countBuffersAsHeap } from '@meridian/server'
 import type { DatalessNode } from './dataless-node.ts'
 import { ZONES } from './layout.ts'
 import { LightNode } from './light-node.ts'
@@ -14,6 +15,8 @@ import { SimulatedNode } from './nodes.ts'
 const NEVER_MS = 2 ** 30
 /** So many nodes of a process register at the same time. */
 const STARTING_MAX = 32
+/** So many of them fetch their shards at the same time. Most of these still pause before they reconnect. */
+const RELEASED_MAX = 128
 const LOOK_EVERY_MS = 50
 
 export interface NodePlace {
@@ -27,6 +30,8 @@ export interface NodePlace {
 const nodes: DatalessNode[] = []
 const byId = new Map<string, DatalessNode>()
 const sockets = new Set<Socket>()
+/** The light nodes that may not connect yet. */
+const held = new Set<string>()
 let isCut = false
 const delay = monitorEventLoopDelay()
 let cpu = process.cpuUsage()
@@ -39,7 +44,7 @@ const commands = {
   prepare: async (places: readonly NodePlace[], servers: readonly string[], isLight: boolean): Promise<void> => {
     for (const { id, place, folder } of places) {
       const node = isLight
-        ? new LightNode(id, place, servers, await readPems(folder), () => isCut)
+        ? new LightNode(id, place, servers, await readPems(folder), () => isCut || held.has(id))
         : new SimulatedNode(id, place, servers, await TlsIdentity.open(folder, silentLogger, NEVER_MS))
       nodes.push(node)
       byId.set(id, node)
@@ -52,6 +57,16 @@ const commands = {
       for (const node of waiting) for (await node.start(); !isServed(node);) await sleep(LOOK_EVERY_MS)
     }
     await Promise.all(Array.from({ length: STARTING_MAX }, startSome))
+  },
+  /** Keeps the light nodes from connecting. */
+  hold: (): void => nodes.forEach((node) => node instanceof LightNode && held.add(node.id)),
+  /** Lets them connect, some at a time. Resolves when each has had its shards and a lease. */
+  release: async (): Promise<void> => {
+    const waiting = nodes.values()
+    const releaseSome = async (): Promise<void> => {
+      for (const node of waiting) for (held.delete(node.id); !isServed(node);) await sleep(4 * LOOK_EVERY_MS)
+    }
+    await Promise.all(Array.from({ length: RELEASED_MAX }, releaseSome))
   },
   /** Breaks all TCP connections of this process, and each new one, until it is called with false. */
   cut: (isOn: boolean): void => {
@@ -103,6 +118,7 @@ export interface NodeCommand {
 }
 
 limitConnects()
+countBuffersAsHeap()
 delay.enable()
 for (const channel of ['net.client.socket', 'net.server.socket']) {
   subscribe(channel, (message) => {

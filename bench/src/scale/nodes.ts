@@ -89,6 +89,7 @@ export class SimulatedNode extends DatalessNode {
       stopRedialling: () => channel.stopRedialling(),
       isConnected: () => channel.isConnected(),
       holdOff: (ms) => channel.holdOff(ms),
+      sparePings: () => channel.sparePings(),
       unary: (service, method, request, options) => {
         if (method.name === 'RenewNode') this.server = address
         return this.isAlive ? channel.unary(service, method, request, options) : refusedCall(systemClock)

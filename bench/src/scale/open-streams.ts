@@ -11,7 +11,8 @@ import { GRPC_CONTENT, LOOPBACK } from './light-connection.ts'
 
 const { sendReports, watchOrders } = TargetServiceDefinition.methods
 const EMPTY_FRAME = Buffer.alloc(5)
-const ROUNDS = 3
+/** The first ones compile the code, and collect the garbage of what came before. So the cheapest counts. */
+const ROUNDS = 12
 const CALLS = 1000
 const AT_ONCE = 100
 const STREAMS_PER_CONNECTION = 500
@@ -62,11 +63,14 @@ export async function callBesideStreams(streams: number): Promise<SpeedLine> {
     }
     return least
   }
-  // The first calls compile the code.
-  await costUs()
-  const aloneUs = await costUs()
-  for (let left = streams; left > 0; left -= STREAMS_PER_CONNECTION)
-    await callAll(dial(), watchOrders, Math.min(left, STREAMS_PER_CONNECTION))
+  const beforeUs = await costUs()
+  const holders = Array.from({ length: Math.ceil(streams / STREAMS_PER_CONNECTION) }, dial)
+  for (const [at, holder] of holders.entries())
+    await callAll(holder, watchOrders, Math.min(streams - at * STREAMS_PER_CONNECTION, STREAMS_PER_CONNECTION))
+  const besideUs = await costUs()
+  // The code may have become faster since the first rounds.
+  for (const holder of holders) holder.destroy()
+  const aloneUs = Math.min(beforeUs, await costUs())
   const what = `CPU of a call beside ${figure(streams)} streams`
-  return speedLine(what, 'µs', await costUs(), { within: 1.2 }, ['without streams', aloneUs])
+  return speedLine(what, 'µs', besideUs, { within: 1.2 }, ['without streams', aloneUs])
 }

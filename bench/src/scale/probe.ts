@@ -5,7 +5,8 @@ import { openEtcdStore } from '@meridian/store/etcd'
 import { distributionOf } from '../distribution.ts'
 import type { LargeRegion } from './region.ts'
 
-const EVERY_MS = 10
+/** Each commit costs about 2 ms of CPU, which the nodes and servers then lack. */
+const EVERY_MS = 40
 
 /** The result of `work`, and the p99 of small commits in this etcd meanwhile, ms. A thread of its own sends them. */
 export async function commitP99During<T>(

@@ -49,6 +49,8 @@ const FIGURES = fileURLToPath(new URL('./server-figures.ts', import.meta.url))
 const REGION = 'us-east'
 /** So the server plans the repair of dead nodes within a run. No move ends, because the nodes have no data. */
 const REPLACE_AFTER_MS = 20_000
+/** As the manual advises for a large region. */
+const NODE_LEASE_MS = 9000
 const PUTS_AT_ONCE = 100
 /** A full page has some tens of KB. */
 const PAGES_PER_TXN = 16
@@ -208,7 +210,7 @@ async function renderRegion(dataDir: string, shape: LargeRegionShape) {
   const certs = join(dataDir, 'certs')
   const topology = {
     ...source,
-    timing: { ...source.timing, replaceAfterMs: REPLACE_AFTER_MS },
+    timing: { ...source.timing, nodeLeaseMs: NODE_LEASE_MS, replaceAfterMs: REPLACE_AFTER_MS },
     basePort,
     tls: hasTls ? certificatesIn(certs) : undefined,
     regions: source.regions.filter(({ id }) => id === REGION).map((region) => ({ ...region, servers })),

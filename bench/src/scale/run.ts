@@ -19,7 +19,9 @@ import { standingIn } from './stand-in.ts'
 import { Traffic } from './traffic.ts'
 
 const SERVERS = 3
-const NODES = { min: 30, usual: 300, max: 16_000 }
+const NODES = { min: 30, usual: 10_000, max: 16_000 }
+/** With more nodes, a rolling restart and the loss of a zone need `--all-faults`: two cores cannot carry their handshakes. */
+const ALL_FAULTS_NODES_MAX = 1000
 const SHARDS_PER_NODE = 100
 const SHARDS_MAX = 2_000_000
 /** The nodes count as spread if no server has a larger share. */
@@ -27,10 +29,10 @@ const SHARE_MAX = 0.37
 const STEP_MS_MAX = 600_000
 const LOOK_EVERY_MS = 250
 const PROGRESS_EVERY_MS = 10_000
-/** How long half of the nodes are cut off before their storm, ms: two leases. */
+/** How long half of the nodes are cut off before their storm, ms. That is longer than a lease. */
 const CUT_MS = 12_000
 const ROUTES_AT_ONCE = 5000
-const FLOOR_MS = 2000
+const FLOOR_MS = 8000
 
 export interface ScaleOptions {
   readonly json?: boolean
@@ -38,6 +40,7 @@ export interface ScaleOptions {
   readonly nodes?: string
   readonly fullNodes: string
   readonly calm: string
+  readonly allFaults?: boolean
   readonly basePort: string
   readonly out?: string
 }
@@ -54,7 +57,9 @@ export async function benchScale(
   const fullNodes = wholeNumber('--full-nodes', given.fullNodes, 0, NODES.max)
   const calmMs = 1000 * wholeNumber('--calm', given.calm, 1, 3600)
   const basePort = wholeNumber('--base-port', given.basePort, BASE_PORT_MIN, BASE_PORT_MAX)
+  const hasAllFaults = given.allFaults === true || nodes <= ALL_FAULTS_NODES_MAX
   await makeFolder(out)
+  process.stderr.write(`issuing the certificates of ${figure(nodes)} nodes\n`)
   await using open = new AsyncDisposableStack()
   const shape = { nodes: 0, certifiedNodes: nodes, basePort, servers: SERVERS, hasTls: true }
   const region = await startLargeRegion(shape, open, signal)
@@ -63,7 +68,7 @@ export async function benchScale(
   const places = ids.map((id, place) => ({ id, place, folder: region.certificateOf(id) }))
   await unlessAborted(fleet.prepare(places, region.addresses), signal)
   const [lines, goals]: [ScaleLine[], SpeedLine[]] = [[], []]
-  for await (const line of steps(region, fleet, shards, calmMs, signal)) {
+  for await (const line of steps(region, fleet, { shards, calmMs, hasAllFaults }, signal)) {
     if (line.bench === 'speed') goals.push(line)
     else {
       const { step, tookMs, allCores = 0, nodesCores = 0, lapses, expired, nodesLoopMaxMs = 0 } = line
@@ -85,8 +90,11 @@ const sum = <T>(all: readonly T[], of: (each: T, at: number) => number): number 
 async function* steps(
   region: LargeRegion,
   fleet: Fleet,
-  shards: number,
-  calmMs: number,
+  {
+    shards,
+    calmMs,
+    hasAllFaults,
+  }: { readonly shards: number; readonly calmMs: number; readonly hasAllFaults: boolean },
   signal: AbortSignal,
 ): AsyncGenerator<ScaleLine | SpeedLine> {
   const { servers } = region
@@ -155,10 +163,10 @@ async function* steps(
     await region.stopServer(ids)
     controller = undefined
   }
-  const start = async (ids: string[]): Promise<void> => {
+  const start = async (ids: string[], connect?: () => Promise<unknown>): Promise<void> => {
     await region.startServer(ids)
     for (const id of ids) await region.ready(id)
-    await served()
+    await Promise.all([connect?.(), served()])
   }
   const spread = () =>
     until('the nodes to be spread', async () => {
@@ -198,8 +206,22 @@ async function* steps(
     return p99Ms
   }
 
+  async function* restartAndZoneLoss(): AsyncGenerator<ScaleLine | SpeedLine> {
+    const rolling = await step('rolling restart', async () => {
+      for (const id of servers) await stop([id]).then(() => start([id]))
+    })
+    yield rolling
+    yield speedLine('leases that ended in a rolling restart', 'leases', rolling.lapses, { most: 0 })
+    const afterRestart = await calm()
+    yield afterRestart
+    yield speedLine('delay of the event loop after a restart, p99.9', 'ms', afterRestart.loopP999Ms)
+    yield await step('a zone is lost', () => within('new leaders', fleet.ask('kill', Infinity)))
+    yield await calm()
+  }
+
   for (const id of servers) await region.ready(id)
   yield await step('all nodes register', () => within('a lease on every node', fleet.ask('start')))
+  await fleet.ask('hold')
   await stop(servers)
   const lives = (await fleet.ask('lives', false)).flat()
   await region.fill(
@@ -209,7 +231,10 @@ async function* steps(
     ),
   )
   yield await step('the servers start, and all nodes fetch their shards', () =>
-    standingIn(region, fleet, () => start(servers).then(spread).then(served)),
+    standingIn(region, fleet, async () => {
+      await start(servers, () => fleet.ask('release'))
+      await spread().then(served)
+    }),
   )
   const together = await calm()
   yield together
@@ -226,16 +251,7 @@ async function* steps(
   const [, floorMs] = await commitP99During(region, () => systemClock.sleep(FLOOR_MS, signal))
   const stormMs = yield* storm()
   yield await step('NATS restarts, then calm', () => region.restartNats().then(() => systemClock.sleep(calmMs, signal)))
-  const rolling = await step('rolling restart', async () => {
-    for (const id of servers) await stop([id]).then(() => start([id]))
-  })
-  yield rolling
-  yield speedLine('leases that ended in a rolling restart', 'leases', rolling.lapses, { most: 0 })
-  const afterRestart = await calm()
-  yield afterRestart
-  yield speedLine('delay of the event loop after a restart, p99.9', 'ms', afterRestart.loopP999Ms)
-  yield await step('a zone is lost', () => within('new leaders', fleet.ask('kill', Infinity)))
-  yield await calm()
+  if (hasAllFaults) yield* restartAndZoneLoss()
   yield await step('status, health and what-if', async () => {
     await using client = region.client()
     await client.control.status(undefined, { signal })

@@ -4,7 +4,7 @@ import { ChannelPool, clientOf } from '@meridian/rpc'
 import type { Fleet } from './fleet.ts'
 import type { LargeRegion } from './region.ts'
 
-const EVERY_MS = 1000
+const EVERY_MS = 3000
 const CALL_MS = 4000
 
 /**

@@ -40,3 +40,4 @@ export { StaleLeaders } from './node-leases/stale-leaders.ts'
 /** @internal */
 export type { StaleLeader } from './node-leases/stale-leaders.ts'
 export * from './deprecated.ts'
+export { WorkGate } from './assignments/work-gate.ts'
