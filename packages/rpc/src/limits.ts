@@ -17,3 +17,5 @@ export const NODE_KEEPALIVE = { everyMs: 2500, timeoutMs: 4500 } as const
 export const SERVER_KEEPALIVE_MS = 30_000
 /** A server ends a stream of periodic calls after this time without a request, ms. */
 export const PERIODIC_IDLE_MS = 30_000
+/** It also ends one after so many requests, because all bytes of an open call count against `bytesPerCaller`. */
+export const PERIODIC_REQUESTS_MAX = 100

@@ -56,6 +56,13 @@ it('periodic calls share one gRPC request, and an error keeps its details', asyn
   expect(await ask('d')).toBe('d')
 })
 
+it('a stream does not last for ever, and no call is lost at its end', async () => {
+  const { ask, requests } = await start()
+  for (let at = 0; at < 250; at += 1) expect(await ask(String(at))).toBe(String(at))
+  // A call that meets the end of a stream is sent again by itself.
+  expect(requests()).toBeOneOf([3, 4, 5])
+})
+
 it('a channel that spares pings sends one only after a silence', async () => {
   const { ask, channel, session } = await start()
   /** As grpc-js does when its keepalive is due. */
