@@ -201,6 +201,9 @@ test('a node that has found another server stops dialling the one that is down',
   region.assignments.resolve(7n)
   await pass(1000)
   expect(region.calls).toContain(`stop dialling ${HOME}`)
+  // It has tried to return there.
+  await pass(45_000)
+  expect(region.calls).toContain(`stop dialling ${HOME}`)
 })
 
 test.each([

@@ -123,6 +123,8 @@ export class ServerChoice {
       await clock.sleep(homeEveryMs * (0.5 + random()), signal)
       if (this.#stream.address === home && this.renewals.address === home) continue
       const answer = await client.confirmRanges({ nodeId, ranges: [] }, { timeoutMs, signal }).catch(() => undefined)
+      // Otherwise all nodes of a server that is down would connect in the second in which it starts.
+      if (answer === undefined) this.#stream.stopRedialling()
       // A server without the region lease would confirm no range.
       if (answer === undefined || answer.remainingMs === 0) continue
       if (this.#stream.address === home) this.renewals.use(home)
