@@ -7,6 +7,7 @@ import { Mirror } from '@meridian/store/mirror'
 import {
   encodeNode,
   encodePage,
+  MeridianError,
   nodeEpoch,
   nodeId,
   nodeKey,
@@ -16,7 +17,7 @@ import {
   zoneId,
 } from '@meridian/topology'
 import type { NodeRecord } from '@meridian/topology'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { vacate } from '../pages/page-leaders.ts'
 import { REGION_TIMING } from '../region-timing.ts'
 import { REGION_VIEW_PREFIXES, RegionView } from '../region-view.ts'
@@ -87,6 +88,32 @@ it('a renewal is answered only after this server has applied its commit and ever
   const stopped = batcher.renew({ ...request, appliedRevision: removed }, signal)
   await clock.advance(1000)
   await expect(stopped).resolves.toMatchObject({ leaseMs: NODE_LEASE_MS })
+  ending.abort(new Error('done'))
+  await running
+  await leadership.resign()
+})
+
+it('a node needs only the first commit of a controller, also if its answer was lost', async () => {
+  const clock = new ManualClock()
+  await using cluster = new MemoryCluster({ clock })
+  await using store = new MemoryStore(cluster)
+  const ending = new AbortController()
+  const { signal } = ending
+  const base = { clock, log: silentLogger, random: () => 0.5 }
+  cluster.apply({ guards: [], operations: [{ kind: 'put', key: nodeKey(node.nodeId), value: encodeNode(node) }] })
+  const leadership = await campaign(store, { ...base, role: 'controller', value: 's1', ttlMs: 60_000, signal })
+  await using mirror = await Mirror.open(store, { ...base, prefixes: REGION_VIEW_PREFIXES }, signal)
+  const view = new RegionView(mirror, clock)
+  vi.spyOn(store, 'txn').mockImplementationOnce((txn) => {
+    cluster.apply(txn)
+    return Promise.reject(new MeridianError('OUTCOME_UNKNOWN', 'no answer'))
+  })
+  const hooks = { nodeLeaseMs: () => NODE_LEASE_MS, onReport: () => {}, onTrouble: () => {} }
+  const batcher = new RenewalBatcher({ ...base, ...hooks, store, view, leadership, timing: REGION_TIMING })
+  const running = batcher.run(signal)
+  await clock.advance(2000)
+  expect(view.revision).toBeGreaterThan(view.electedRevision)
+  expect(batcher.requiredRevision(node.nodeId)).toBe(view.electedRevision)
   ending.abort(new Error('done'))
   await running
   await leadership.resign()

@@ -273,6 +273,9 @@ export class RenewalBatcher {
     if (why !== undefined) this.#options.log.warn({ why }, 'the record of renewals was damaged and is written again')
     const found = why === undefined ? renewals : UNREADABLE_RENEWALS
     this.counts.adopt(found)
+    // The answer to the first commit was lost. Servers send that revision to all nodes at once, but not the next one.
+    const { token } = this.#options.leadership
+    if (stored !== undefined && found?.elect === token && stored.modRevision > token) this.#floor ??= stored.modRevision
     this.#known = { leaseMs: found?.leaseMs, modRevision: stored?.modRevision ?? (0n as Revision) }
     return this.#known
   }
