@@ -3,7 +3,7 @@ import { aborted, LinkedAbort, silentLogger, systemClock } from '@meridian/loop'
 import { TargetServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, clientOf, serve } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { OrderRelay } from './order-relay.ts'
 import { RelayedOrders } from './relayed-orders.ts'
 import { rolloutServices } from './services.ts'
@@ -88,6 +88,18 @@ it('the streams of many nodes begin and end with few calls to the controller', a
   await expect.poll(() => [...connected], SOON).toEqual(['n1'])
   expect(calls).toBeGreaterThan(1)
   expect(calls).toBeLessThan(MANY.length / 2)
+})
+
+it('a change that the controller does not answer is repeated, and ends no stream', async () => {
+  await using open = new AsyncDisposableStack()
+  const { connected, watch } = await region(open)
+  await watch('n1').next()
+  const opening = vi.spyOn(RelayedOrders.prototype, 'open').mockImplementationOnce(() => {
+    throw new MeridianError('OUTCOME_UNKNOWN', 'too late')
+  })
+  open.defer(() => opening.mockRestore())
+  await watch('n2').next()
+  expect([opening.mock.calls.length, [...connected]]).toEqual([2, ['n1', 'n2']])
 })
 
 it.each(['ends its term', 'stops'])(

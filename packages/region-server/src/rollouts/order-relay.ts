@@ -6,12 +6,12 @@ import { decodeErrorDetails, OrderRelayServiceDefinition } from '@meridian/proto
 import type { RelayedWatcher, RelayReportsRequest, WatcherChange, WatchOrdersResponse } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
-import { MeridianError } from '@meridian/topology'
+import { isMeridianError, MeridianError } from '@meridian/topology'
 
 const CALL_MS = 10_000
 /** In one call. After a partition, thousands of streams end or begin at once. */
 const CHANGES_MAX = 512
-/** The pause after a call with several changes, ms. */
+/** The pause after a call that has failed or had several changes, ms. */
 const GATHER_MS = 100
 
 export interface OrderRelayOptions {
@@ -27,7 +27,7 @@ interface Link {
   readonly end: AbortController
   /** The calls of `watch` that run. */
   users: number
-  /** Not sent yet. */
+  /** The controller has not confirmed them yet. */
   readonly changes: WatcherChange[]
   readonly changed: InterruptibleSleep
   /** By ticket. */
@@ -89,12 +89,17 @@ export class OrderRelay {
     const { signal } = link.end
     const name = await unlessAborted(link.name.promise, signal)
     for (;;) {
-      const changes = link.changes.splice(0, CHANGES_MAX)
-      if (changes.length === 0) await link.changed.wait(Infinity, signal)
-      else {
+      while (link.changes.length === 0) await link.changed.wait(Infinity, signal)
+      const changes = link.changes.slice(0, CHANGES_MAX)
+      try {
         await link.client.changeWatchers({ link: name, changes }, { timeoutMs: CALL_MS, signal })
-        if (changes.length > 1) await this.#options.clock.sleep(GATHER_MS, signal)
+        link.changes.splice(0, changes.length)
+        if (changes.length === 1) continue
+      } catch (error) {
+        // A busy controller must not cost the other nodes their streams. A repeated change does no harm.
+        if (!isMeridianError(error, 'OUTCOME_UNKNOWN') && !isMeridianError(error, 'OVERLOADED')) throw error
       }
+      await this.#options.clock.sleep(GATHER_MS, signal)
     }
   }
 
