@@ -10,7 +10,7 @@ export const FLOW_CONTROL_WINDOW_BYTES = 8 * 1024 * 1024
 export const KEEPALIVE = { everyMs: 5000, timeoutMs: 2000 } as const
 /**
  * The same for a node's connection to a server, with TLS. If a server stands still for 4 s, its thousands of nodes must not all
- * need a new handshake. The sum is the same, so a lost connection is noticed within 7 s here too.
+ * need a new handshake. The sum is the same, so a lost connection is noticed within 7 s here too; but see `sparePings`.
  */
 export const NODE_KEEPALIVE = { everyMs: 2500, timeoutMs: 4500 } as const
 /** A server asks a silent caller after this time whether it is there, and waits as long for the answer. */

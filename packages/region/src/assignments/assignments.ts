@@ -81,8 +81,8 @@ export class Assignments {
   }
 
   /**
-   * The shards that `node` holds: first all of them, then the changes. A message without changes comes every few
-   * seconds, and whenever the node must prove how far it has applied (R6). Ends when `signal` aborts.
+   * The shards that `node` holds: first all of them, then the changes. A message without changes comes now and
+   * then, see `PROGRESS_MS`, and whenever the node must prove how far it has applied (R6). Ends when `signal` aborts.
    *
    * Intermediate states may be skipped, the newest state never. Changes that happen while the reader is slow arrive as
    * one batch.
