@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { adviceStory, conditionStory } from '../../support/differential/advice.ts'
 import { checkSeed, checkStory, newTally } from '../../support/differential/check.ts'
+import { plain } from '../../support/differential/generate.ts'
 import { LIMITS } from '../../support/differential/limits.ts'
 import { mixedStory } from '../../support/differential/mixed.ts'
 import { play } from '../../support/differential/play.ts'
@@ -47,6 +48,22 @@ it.each([
   },
   400_000,
 )
+
+it('a REPEATABLE READ transaction reads a tenant of its region, and then writes a global row', async () => {
+  const statements = [
+    plain('begin isolation level repeatable read'),
+    plain('select slug from sites where tenant = $1 order by 1', 21),
+    plain('update users set logins = logins + $2 where id = $1 returning logins', 1, 1),
+    plain('commit'),
+  ]
+  const [tally, work] = [newTally(), { kind: 'work', session: 0, form: 'simple', statements, mayBeRefused: [] }]
+  await play(
+    world,
+    { region: 'eu', logins: [undefined], steps: Array.from({ length: 10 }, () => ({ ...work })) },
+    tally,
+  )
+  expect(tally.answered).toBe(40)
+})
 
 it.each(['outage', 'restriction'] as const)(
   'each hint leads to the answers of one PostgreSQL during the %s',

@@ -47,6 +47,7 @@ import type { Recording } from './recording.ts'
 import { acceptsSetting, failedReplay, Replay, withoutSetting, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
 import { kindOf } from './statistics.ts'
+import { awaitSnapshotAtHome } from './home-snapshot.ts'
 import { shouldStay } from './staying.ts'
 
 /**
@@ -257,6 +258,8 @@ export function relocate(
     const writesGlobal = reason === 'global' || replayValue !== undefined
     const isCurrent = !writesGlobal || (await unlessCanceled(session, () => session.isHomeCurrent(key)))
     if (isCurrent !== true) return failWith(isCurrent === false ? HOME_IS_BEHIND : CANCELED)
+    if (reason === 'global' && (await unlessCanceled(session, () => awaitSnapshotAtHome(session, statements))) !== true)
+      return failWith(CANCELED)
     // Prepared statements survive a rollback, and the replay will prepare these again.
     const closes = preparedBy(taken.sent).map(closeStatement)
     if (closes.length > 0) await session.step((signal) => server.ask(closes, signal))
