@@ -221,7 +221,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
       regions: TAKEOVERS,
     },
     killedBy: ['stale-reads'],
-    firstSeed: 1147,
+    firstSeed: 4306,
   },
   {
     name: 'new-set-seals',
