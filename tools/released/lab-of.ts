@@ -27,7 +27,7 @@ export async function whileUp<T>(
       persistently(
         (...args) =>
           new Promise((resolve) => {
-            const child = execFile(launcher, ['--data', data, ...args], (_, out, err) =>
+            const child = execFile(launcher, ['--data', data, ...args], { maxBuffer: Infinity }, (_, out, err) =>
               resolve({ code: child.exitCode, out, err }),
             )
           }),
