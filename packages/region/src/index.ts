@@ -40,4 +40,5 @@ export { StaleLeaders } from './node-leases/stale-leaders.ts'
 /** @internal */
 export type { StaleLeader } from './node-leases/stale-leaders.ts'
 export * from './deprecated.ts'
+/** @internal */
 export { WorkGate } from './assignments/work-gate.ts'

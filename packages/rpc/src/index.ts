@@ -30,4 +30,5 @@ export type { AnyHandler, Call, Caller, HandlersOf, Service } from './service.ts
 export { grpcTransport } from './grpc-transport.ts'
 export { decodeMessage, encodeMessage, receiveStamp, stampField } from './stamped-message.ts'
 export type { LoginTokens, RpcServer, ServeOptions, Transport, Via } from './transport.ts'
+/** @internal */
 export { callerContext } from './tls-credentials.ts'
