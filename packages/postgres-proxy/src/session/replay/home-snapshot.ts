@@ -1,4 +1,5 @@
 import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
 import { proveCommits } from '../../routing/forwarding.ts'
 import type { Statement } from '../../sql/statements.ts'
 import type { SessionContext } from '../context.ts'
@@ -16,6 +17,11 @@ export async function awaitSnapshotAtHome(session: SessionContext, statements: r
   const readsTenants = statements.some(
     (each) => (destinations.catalog.analyze(each, server)?.analysis.reach ?? 'none') !== 'none',
   )
-  if (readsTenants) await proveCommits(session, home.clientAddress, systemClock.nowMs())
+  if (!readsTenants) return true
+  const sinceMs = systemClock.nowMs()
+  const { copy } = destinations.watch(home.clientAddress, session.upstream.options.login)
+  // The proxy may begin to poll the home only now. Before the first result, the copy would count as one that lags.
+  if (copy.view === undefined) await copy.next('reader', sinceMs, COPY_LEASE.ageMs, session.ended.signal)
+  await proveCommits(session, home.clientAddress, sinceMs)
   return true
 }
