@@ -72,7 +72,10 @@ async function observed(given: RoutingCase, placement: Placement): Promise<Routi
   const observations = await cluster.run(given)
   const steps = observations.map((observation, at) => {
     const { sql, outcome } = given.steps[at]
-    const differs = observation.error === undefined && observation.result !== rehearsal.observations[at].result
+    const rehearsed = rehearsal.observations[at]
+    if (observation.error === undefined && rehearsed.error !== undefined)
+      return { sql, outcome: `${outcomeOf(observation)}, but with one owner ${outcomeOf(rehearsed)}` }
+    const differs = observation.error === undefined && observation.result !== rehearsed.result
     if (differs) return { sql, outcome: `${outcomeOf(observation)}, with another result: ${observation.result}` }
     return { sql, outcome: (outcome ?? observation.error) === undefined ? undefined : outcomeOf(observation) }
   })
