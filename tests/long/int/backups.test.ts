@@ -170,6 +170,8 @@ it('a dump restores in every usual way, with all definitions, privileges and row
 
 it('the manual restores the dump of a region whose global row refers to a tenant that it lacks', async () => {
   await shell(spare, `pg_dump --port ${euServer.port} --no-subscriptions -Fc -f shop.dump shop`)
+  // On PostgreSQL 15 the agent's role is a superuser, and owns an event trigger.
+  if (oldest.major === 15) await shell(spare, `psql -c 'alter role meridian superuser'`)
   await expect(shell(spare, `${EMPTY_SHOP}; pg_restore -d shop shop.dump`)).rejects.toThrow(
     /violates foreign key constraint "people_favorite_fkey".*errors ignored on restore: 1/s,
   )
