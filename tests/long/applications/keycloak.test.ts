@@ -302,9 +302,10 @@ const keycloak: Tour = {
   hiddenError: /User storage provider \S+ failed during/,
   failing: {
     // A logout locks a session and its row of `offline_client_session`, which has no foreign key, and so is global.
-    moved: ['europe: log out'],
-    restricted: ['europe: log out'],
-    // Deleting a realm sends hundreds of statements that name no tenant, whose probes outlast the request's time limit.
+    // Deleting a realm sends hundreds of statements that name no tenant. Each asks the other owners, and together they
+    // outlast the request's time limit.
+    moved: stepsOf('europe', ['log out', 'delete a tenant']),
+    restricted: stepsOf('europe', ['log out', 'delete a tenant']),
     'both restricted': stepsOf('europe', ['log out', 'delete a tenant']),
     'cut off': stepsOf('america', [
       'job: export the realm',
