@@ -373,7 +373,8 @@ function contentOf(manifest: Manifest | undefined): string {
   if (manifest === undefined) return 'incomplete'
   const { regions, data, lost } = manifest
   const lacks = lost.length === 0 ? '' : `, ${counted(lost.length, 'range')} without data`
-  return `${Object.keys(regions).length} regions, ${data.length} ranges, ${(sizeOf(manifest) / 1e6).toFixed(1)} MB${lacks}`
+  const records = `the records of ${counted(Object.keys(regions).length, 'region')}`
+  return `${records}, the data of ${counted(data.length, 'range')}, ${(sizeOf(manifest) / 1e6).toFixed(1)} MB${lacks}`
 }
 
 const sizeOf = ({ global, regions, data }: Manifest): number =>
