@@ -76,7 +76,7 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
   },
   {
     name: 'meridian_stale_leader_epochs',
-    help: 'By how many epochs a node that still serves a shard is behind the region. Only the controller tells them, for at most four nodes.',
+    help: 'By how many epochs a node that still serves a shard is behind the region. Only the controller reports it, for at most four nodes. There is no series while no node is behind.',
     labels: ['node'],
     read: ({ staleLeaders = [] }) => staleLeaders.map(({ nodeId, epochs }) => [{ node: nodeId }, epochs]),
   },
