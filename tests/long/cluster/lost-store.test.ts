@@ -335,3 +335,10 @@ it('a backup restores all data after the loss of all regions, and running client
   expect(written.at(-1)).toBe(true)
   // Includes the build of the S3 server.
 }, 300_000)
+
+it('a backup that misses a region says how to leave it out', async () => {
+  await killRegion(world, WEST)
+  const { code, err } = await meridian(data, 'backup', 'create', '--to', join(data, '..', 'in-an-outage'))
+  expect(code).not.toBe(0)
+  expect(err).toContain(`add --without ${WEST}`)
+})

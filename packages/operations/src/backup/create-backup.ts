@@ -2,7 +2,7 @@ import type { MeridianClient } from '@meridian/client'
 import type { Clock } from '@meridian/loop'
 import { BackupServiceDefinition, ReadTierResponse, ShardPart } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
-import { mayHold, MeridianError, rangeIsOpen, RELEASE } from '@meridian/topology'
+import { isMeridianError, mayHold, MeridianError, rangeIsOpen, RELEASE } from '@meridian/topology'
 import type { Key, RangeDescriptor, RegionId } from '@meridian/topology'
 import { BackupWorld } from './backup-world.ts'
 import { backupsIn, brokenText, newestOf, removeUnused } from './kept-backups.ts'
@@ -80,7 +80,12 @@ export async function createBackup(options: CreateBackupOptions): Promise<Create
   const known = map.regions.filter((region) => !options.without.includes(region))
   await Promise.all(
     known.map(async (region) => {
-      regions[region] = await readTier(options, files, region, await cutTier(options, region, cut.stamp))
+      const regional = await cutTier(options, region, cut.stamp).catch((error: unknown) => {
+        if (!isMeridianError(error, 'UNAVAILABLE')) throw error
+        const message = `${region} cannot be read. If it is gone, add --without ${region}. The cause: ${error.message}`
+        throw new MeridianError(error.code, message, { details: error.details, cause: error })
+      })
+      regions[region] = await readTier(options, files, region, regional)
     }),
   )
   const world = await BackupWorld.read(files, { global, regions, restricted })
