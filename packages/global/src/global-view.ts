@@ -237,7 +237,7 @@ export class GlobalView implements Disposable {
   }
 
   /** @internal */
-  get payloads(): Pick<PayloadView, 'stored' | 'isCurrent' | 'missing' | 'subscribe'> {
+  get payloads(): Pick<PayloadView, 'stored' | 'isCurrent' | 'outdated' | 'missing' | 'subscribe'> {
     return this.#payloads
   }
 

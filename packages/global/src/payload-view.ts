@@ -54,7 +54,12 @@ export class PayloadView {
 
   /** Whether the present values of all records under the prefix have arrived. */
   isCurrent(prefix: string): boolean {
-    return !this.#late().some(({ key }) => key.startsWith(prefix))
+    return this.outdated(prefix) === undefined
+  }
+
+  /** The key of a record under the prefix whose present value has not arrived. */
+  outdated(prefix: string): string | undefined {
+    return this.#late().find(({ key }) => key.startsWith(prefix))?.key
   }
 
   /** The key of a record under the prefix of which no version has arrived. A list of the values would leave that record out. */

@@ -6,9 +6,9 @@ import {
   backupPlacesOf,
   knownRegion,
   toWireJob,
-  untilPayloads,
 } from '@meridian/global'
 import type { BackupPlaceRecord, Confinement, GlobalView, Jobs, OwnershipService } from '@meridian/global'
+import type { Clock } from '@meridian/loop'
 import type { BackupPlace, JobServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
@@ -26,7 +26,7 @@ import { ageOf, checkedSchedule } from './backup-schedule.ts'
 import { nextBackupWallMs } from './backup-scheduler.ts'
 import type { RunBackupTask } from './backup-storage.ts'
 import { askedBy, checkJobsVersion } from './job-request.ts'
-import { checkNoneMissing } from '../payloads/payloads.ts'
+import { awaitPresentValues, checkNoneMissing } from '../payloads/payloads.ts'
 import { badField } from '../request-fields.ts'
 
 const PLACES_MAX = 16
@@ -42,6 +42,7 @@ export interface BackupJobParts {
   readonly jobs: Pick<Jobs, 'begin'>
   readonly confinement: Pick<Confinement, 'has'>
   readonly runBackupTask: RunBackupTask
+  readonly clock: Clock
   readonly wallMs: () => number
 }
 
@@ -113,7 +114,7 @@ export function backupJobHandlers(
       const without = [...new Set(request.without.map(regionId))].toSorted()
       const asked = request.validateOnly ? undefined : askedBy(request, caller)
       await ownership.catchUp(signal)
-      await untilPayloads(view, [backupPlaceKey(checkedName(request.place))], signal)
+      await awaitPresentValues(server, [backupPlaceKey(checkedName(request.place))], signal)
       const place = knownPlace(view, request.place)
       let restricted: string[] = []
       const check = (): void => {
@@ -146,7 +147,7 @@ export function backupJobHandlers(
 
 /** @param change gets the present record. Returns it to change nothing, and undefined to delete it. */
 async function changePlace<Next extends BackupPlaceRecord | undefined>(
-  { globalStore, globalView: view, ownership }: BackupJobParts,
+  { globalStore, globalView: view, ownership, clock }: BackupJobParts,
   { place: name, validateOnly }: { readonly place: string; readonly validateOnly: boolean },
   signal: AbortSignal,
   change: (held: BackupPlaceRecord | undefined) => Next,
@@ -155,7 +156,7 @@ async function changePlace<Next extends BackupPlaceRecord | undefined>(
   await ownership.catchUp(signal)
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     // A place is also compared with the others.
-    await untilPayloads(view, [BACKUP_PLACE_PREFIX], signal)
+    await awaitPresentValues({ globalView: view, clock }, [BACKUP_PLACE_PREFIX], signal)
     const held = view.backupPlaces.get(name)
     if (held === undefined && view.record(key) !== undefined)
       throw new MeridianError(

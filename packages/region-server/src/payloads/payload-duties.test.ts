@@ -7,6 +7,7 @@ import { digestOf, PAYLOAD_PREFIX, referenceTo } from '@meridian/topology'
 import { expect, onTestFinished, test } from 'vitest'
 import { collectPayloads } from './payload-duties.ts'
 import type { PayloadMeans } from './payload-duties.ts'
+import { awaitPresentValues } from './payloads.ts'
 
 const { signal } = new AbortController()
 const KEY = '/followed/shop'
@@ -40,6 +41,21 @@ test('until a value has arrived, the view has the version before, with its revis
   await keep('second')
   expect(view.record(KEY)).toEqual({ ...global.mirror.get(KEY), value: Buffer.from('second') })
   expect(view.payloads.isCurrent(KEY)).toBe(true)
+})
+
+test('a request waits for a value, and names the record if it does not arrive in time', async () => {
+  const { view, name, keep } = await open()
+  await name('late')
+  const impatient = { ...systemClock, sleep: () => Promise.resolve() }
+  await expect(
+    awaitPresentValues({ globalView: view, clock: impatient }, ['/followed/'], signal),
+  ).rejects.toMatchObject({
+    code: 'UNAVAILABLE',
+    message: expect.stringContaining(`this region lacks the value of ${KEY}`),
+  })
+  const waiting = awaitPresentValues({ globalView: view, clock: systemClock }, [KEY], signal)
+  await keep('late')
+  await expect(waiting).resolves.toBeUndefined()
 })
 
 test('a value is deleted an hour after it was last named or stored', async () => {

@@ -1,4 +1,4 @@
-import { isPayloadRecord } from '@meridian/global'
+import { isPayloadRecord, untilPayloads } from '@meridian/global'
 import type { Confinement, GlobalView } from '@meridian/global'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
@@ -29,6 +29,8 @@ const CALL_MS = 2000
 const callMs = (bytes: number): number => CALL_MS + Math.floor(bytes / 64)
 /** A commit that is repeated within this time does not send its values again, ms. */
 const SENT_KEPT_MS = 10_000
+/** A request waits so long for a value that another region has to send, ms. */
+const REQUEST_WAIT_MS = 5000
 
 export interface PayloadSources {
   readonly region: RegionId
@@ -178,6 +180,26 @@ export const valueUnavailable = (key: string): MeridianError =>
     'UNAVAILABLE',
     `this region lacks the value of ${key}, and no other has sent it yet. Try again; see: meridian region list`,
   )
+
+/**
+ * For a request that needs the present values of the records under the prefixes. It gives up before its caller does, who would
+ * not learn the cause.
+ *
+ * @throws MeridianError UNAVAILABLE
+ */
+export async function awaitPresentValues(
+  { globalView, clock }: { readonly globalView: Pick<GlobalView, 'subscribe' | 'payloads'>; readonly clock: Clock },
+  prefixes: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await withTimeLimit(clock, REQUEST_WAIT_MS, (limit) => untilPayloads(globalView, prefixes, limit), signal)
+  } catch {
+    signal.throwIfAborted()
+    const [key] = prefixes.flatMap((prefix) => globalView.payloads.outdated(prefix) ?? [])
+    if (key !== undefined) throw valueUnavailable(key)
+  }
+}
 
 /** For a list of the records under the prefixes, which must leave none out. @throws MeridianError UNAVAILABLE */
 export function checkNoneMissing({ payloads }: Pick<GlobalView, 'payloads'>, ...prefixes: readonly string[]): void {

@@ -1,5 +1,5 @@
 import { hash, randomUUID } from 'node:crypto'
-import { asApplied, untilPayloads } from '@meridian/global'
+import { asApplied } from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import type { WebhookServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
@@ -7,7 +7,7 @@ import type { Operation, Store } from '@meridian/store'
 import { MeridianError, operationId, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX, WEBHOOKS_VERSION } from '@meridian/topology'
 import { checkedTypes } from '../events/event-types.ts'
 import { toWireEvent } from '../events/wire-event.ts'
-import { checkNoneMissing } from '../payloads/payloads.ts'
+import { awaitPresentValues, checkNoneMissing } from '../payloads/payloads.ts'
 import { badField } from '../request-fields.ts'
 import { sendEvent } from './send-event.ts'
 import type { PostWebhook, SendMeans } from './send-event.ts'
@@ -85,7 +85,7 @@ export function webhookHandlers(parts: () => WebhookParts): HandlersOf<typeof We
       const { events, globalView, ownership, postWebhook: post, server, clock, wallMs } = parts()
       checkedName(name)
       await ownership.catchUp(signal)
-      await untilPayloads(globalView, [webhookKey(name), stateKey(name)], signal)
+      await awaitPresentValues({ globalView, clock }, [webhookKey(name), stateKey(name)], signal)
       const { record } = storedWebhook(events.store, name) ?? unknown(name)
       if (post === undefined) throw new MeridianError('UNAVAILABLE', `${server} calls no webhooks`)
       const facts = { type: 'webhook.test', wallMs: wallMs(), note: `sent by ${server}` }
@@ -137,7 +137,7 @@ async function change(
   const requestHash = hash('sha256', JSON.stringify([...asked, request.secret === '']))
   await ownership.catchUp(signal)
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-    await untilPayloads(globalView, [webhookKey(name), stateKey(name)], signal)
+    await awaitPresentValues(server, [webhookKey(name), stateKey(name)], signal)
     const [old, wallMs] = [storedWebhook(events.store, name), Math.round(server.wallMs())]
     const answer = (record: WebhookRecord, state: DeliveryState) => {
       const isMade = record.made !== undefined && request.secret === '' && !request.validateOnly
