@@ -120,7 +120,9 @@ function addRotate(group: Command): void {
         service(context, connection).rotateWebhookSecret({ name, overlapMs: options.overlap, ...common }),
       )
       const until = changed.webhook && webhookJson(changed.webhook).oldSecretUntil
-      const old = until ? `the old one also signs until ${until}` : 'the old one signs no more'
+      const old = until
+        ? `the one that it replaces also signs until ${until}, and no older one does`
+        : 'the old one signs no more'
       showChange(
         context,
         options,
