@@ -202,19 +202,22 @@ const steps: readonly Step[] = [
   { name: 'create an event', play: ({ browser, tenant, tag }) => createEvent(browser, `organiser${tenant}`, tag) },
   {
     name: 'create a tenant',
-    async play({ site, tag }) {
-      const [admin, slug] = [new Browser(site.port), `new${tag}`]
+    async play(visit) {
+      const [admin, slug] = [new Browser(visit.site.port), `new${visit.tag}`]
       await logIn(admin, 'admin')
       await admin.submit('/orga/organiser/new', { slug, name_0: slug })
-      return createEvent(admin, slug, slug)
+      const event = await createEvent(admin, slug, slug)
+      // The oracle skips a failed step, so it lacks an organiser whose event was refused.
+      visit.note('organiser', slug)
+      return event
     },
   },
   {
     name: 'delete a tenant',
-    async play({ site, tag }) {
-      const admin = new Browser(site.port)
+    async play(visit) {
+      const [admin, slug] = [new Browser(visit.site.port), visit.noted('organiser')]
       await logIn(admin, 'admin')
-      return found(/have been deleted/, (await admin.submit(`/orga/organiser/new${tag}/settings/delete/`)).text)
+      return found(/have been deleted/, (await admin.submit(`/orga/organiser/${slug}/settings/delete/`)).text)
     },
   },
 ]
