@@ -303,6 +303,7 @@ describe('a session without a tenant', () => {
       const activity = (condition: string) =>
         one(admin, `select exists (select from pg_stat_activity where pid <> pg_backend_pid() and ${condition})`)
       await write('visible')
+      await readsAt(app, us)
       await awaitStandby('meridian_silent')
       // The setting takes effect with a delay.
       let commit: Promise<unknown> = Promise.resolve()

@@ -13,7 +13,7 @@ import type { Key } from '@meridian/topology'
 import { refusalError } from '../wire/sql-error.ts'
 import type { Admission } from './admission.ts'
 import { awaitCopy, isOutsideReading } from './await-copy.ts'
-import { COPY_EVERY_MS } from './facts/copy-watch.ts'
+import { COPY_EVERY_MS, isAfterReadsOf } from './facts/copy-watch.ts'
 import { onlyReads } from './harmless.ts'
 import { isDown } from './outage.ts'
 import type { RoutedSession } from './routed-session.ts'
@@ -42,11 +42,14 @@ export class OwnerRead {
     const { copy, failure } = destinations.watch(owner.clientAddress, login)
     // `copy` has the polls of the owner. Before the first result (`view`), the read waits, unless the owner cannot be reached: it
     // then goes, because the session's attempt to connect has its own wait, and reports the cause. After that result, it goes if
-    // the owner has no synchronous standby, or shows all commits from before the read arrived (`sinceMs`).
+    // the owner has no synchronous standby, or shows all commits from before the read arrived (`sinceMs`). Only a poll that is
+    // newer than the reads of the copy proves the former, because synchronous mode may have begun since an older one.
+    const { address } = destinations.reading
+    const lateCopy = address === undefined ? undefined : destinations.copyAt(address)?.view
     const mayGo =
       copy.view === undefined
         ? failure !== undefined || isDown(session, owner.clientAddress, false)
-        : !copy.isSynchronous || copy.visibleCommits.check(sinceMs)
+        : (!copy.isSynchronous && isAfterReadsOf(copy.view, lateCopy)) || copy.visibleCommits.check(sinceMs)
     if (mayGo) return undefined
     // `holdMs` is the longest time for which the proxy lets a statement wait.
     if (systemClock.nowMs() - sinceMs <= holdMs)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isCurrent, viewAfter } from './copy-watch.ts'
+import { isAfterReadsOf, isCurrent, viewAfter } from './copy-watch.ts'
 
 describe('a copy lease', () => {
   const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
@@ -16,6 +16,16 @@ describe('a copy lease', () => {
   const moving = viewAfter(leased, { ...polled, state: 'coming', ageMs: null, isLeased: false }, 10_500)
   const outdated = viewAfter(NEVER, { ...polled, isLeased: false }, 10_000)
   const old = viewAfter(leased, { ...polled, ageMs: 60_000, isLeased: false }, 69_500)
+
+  it.each([
+    ['while it runs', 11_000, leased, false],
+    ['just after its end', 11_600, leased, false],
+    ['long after its end', 14_000, leased, true],
+    ['that was never granted', 11_000, outdated, true],
+    ['that is unknown', 14_000, undefined, false],
+  ])('tells whether a poll of the owner is newer than all reads: %s', (_, sentAtMs, copy, wanted) => {
+    expect(isAfterReadsOf(viewAfter(NEVER, polled, sentAtMs), copy)).toBe(wanted)
+  })
 
   it.each([
     ['counts from the echo', leased, 11_400, 2_000, -Infinity, true],

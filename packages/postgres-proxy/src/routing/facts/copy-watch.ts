@@ -118,6 +118,13 @@ export function hasCopyLease(view: CopyView | undefined): boolean {
   )
 }
 
+/**
+ * Whether the `poll` of another database is newer than every read of the `copy`. A read may begin at the very end of a copy lease,
+ * so the poll must have been sent the length of a further lease later.
+ */
+export const isAfterReadsOf = (poll: CopyView, copy: CopyView | undefined): boolean =>
+  copy !== undefined && poll.polledAtMs > copy.leasedAtMs + 2 * COPY_LEASE.ageMs
+
 /** Returns the view after a poll. @param expected receipts that may prove the copy newer than its heartbeats do, oldest first */
 export function viewAfter(
   before: typeof NEVER,
