@@ -98,12 +98,15 @@ async function observed(given: RoutingCase, placement: Placement): Promise<Routi
   return { ...given, steps, needs: [...new Set(needs)], disagreements }
 }
 
+const needsNewerPostgres = ({ title }: RoutingCase): boolean =>
+  servers[0].programs.major < Number(/^# From PostgreSQL (\d+) on/.exec(title)?.[1] ?? 0)
+
 describe.each(Object.entries(PLACEMENTS))('%s', (name, placement) => {
   beforeAll(() => enter(placement), SETUP_MS)
 
   it.each(files.filter((file) => file.placement === name))('$name', async ({ path, paragraphs }) => {
     const actual = await Array.fromAsync(paragraphs, (each) =>
-      typeof each === 'string' ? each : observed(each, placement),
+      typeof each === 'string' || needsNewerPostgres(each) ? each : observed(each, placement),
     )
     await expect(formatCaseFile(actual)).toMatchFileSnapshot(path)
   })
