@@ -46,6 +46,8 @@ export interface ConnectOptions {
   readonly pipeline?: boolean
   /** More settings of the login, or other values. */
   readonly settings?: Readonly<Record<string, string>>
+  /** Ends the login at once. It has no effect on the open connection. */
+  readonly signal?: AbortSignal
 }
 
 const CONNECT_TIMEOUT_MS = 10_000
@@ -66,6 +68,7 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
       try {
         return await logIn(address, { ...place, password, ssl }, options)
       } catch (error) {
+        options.signal?.throwIfAborted()
         failures.push(error)
         // Only a server without TLS, or a rejection by its pg_hba.conf (28000), leads to the second attempt. A bad certificate
         // does not.
@@ -178,7 +181,10 @@ async function openSession(
   client.connection.on('parameterStatus', (status: { parameterName: string; parameterValue: string }) => {
     if (status.parameterName === 'server_version') major = Number.parseInt(status.parameterValue)
   })
+  const cut = (): void => void client.connection.stream.destroy()
+  options.signal?.addEventListener('abort', cut, { once: true })
   try {
+    options.signal?.throwIfAborted()
     await (binding === 'require' ? connectWithChannelBinding(client) : client.connect())
     // `transaction_timeout` is set after the login, because a server before version 17 refuses a login that names it.
     const required = major >= 17 && !options.plain ? ['set transaction_timeout = 0'] : []
@@ -192,8 +198,10 @@ async function openSession(
     else await run([...required, `set client_connection_check_interval = ${clientCheckMs}`]).catch(() => run(required))
     return client
   } catch (error) {
-    client.connection.stream.destroy()
+    cut()
     throw error
+  } finally {
+    options.signal?.removeEventListener('abort', cut)
   }
 }
 

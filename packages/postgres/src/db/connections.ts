@@ -10,14 +10,14 @@ const IDLE_MAX = 8
 /** The server ends the sessions of a vanished machine after 30 s, and so frees their locks and snapshots. */
 const KEEPALIVES = { tcp_keepalives_idle: '15', tcp_keepalives_interval: '5', tcp_keepalives_count: '3' }
 
-/** Opens a connection whose socket is destroyed when `signal` aborts, even during a query. Its commits wait for no standby. */
+/** Opens a connection whose socket is destroyed when `signal` aborts, even during the login or a query. Its commits wait for no standby. */
 export async function connectUntil(
   address: DatabaseAddress,
   options: ConnectOptions,
   signal: AbortSignal,
 ): Promise<Client> {
   signal.throwIfAborted()
-  const client = await connect(address, { ...options, settings: { ...KEEPALIVES, ...options.settings } })
+  const client = await connect(address, { ...options, signal, settings: { ...KEEPALIVES, ...options.settings } })
   const cut = (): void => void client.connection.stream.destroy()
   if (signal.aborted) cut()
   signal.throwIfAborted()
