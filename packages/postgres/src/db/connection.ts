@@ -46,7 +46,7 @@ export interface ConnectOptions {
   readonly pipeline?: boolean
   /** More settings of the login, or other values. */
   readonly settings?: Readonly<Record<string, string>>
-  /** Ends the login at once. It has no effect on the open connection. */
+  /** Destroys the socket when it aborts, during the login or at any later time. */
   readonly signal?: AbortSignal
 }
 
@@ -181,10 +181,15 @@ async function openSession(
   client.connection.on('parameterStatus', (status: { parameterName: string; parameterValue: string }) => {
     if (status.parameterName === 'server_version') major = Number.parseInt(status.parameterValue)
   })
-  const cut = (): void => void client.connection.stream.destroy()
-  options.signal?.addEventListener('abort', cut, { once: true })
+  const { signal } = options
+  signal?.throwIfAborted()
+  const cut = (): void => {
+    signal?.removeEventListener('abort', cut)
+    client.connection.stream.destroy()
+  }
+  signal?.addEventListener('abort', cut)
+  client.once('end', () => signal?.removeEventListener('abort', cut))
   try {
-    options.signal?.throwIfAborted()
     await (binding === 'require' ? connectWithChannelBinding(client) : client.connect())
     // `transaction_timeout` is set after the login, because a server before version 17 refuses a login that names it.
     const required = major >= 17 && !options.plain ? ['set transaction_timeout = 0'] : []
@@ -200,8 +205,6 @@ async function openSession(
   } catch (error) {
     cut()
     throw error
-  } finally {
-    options.signal?.removeEventListener('abort', cut)
   }
 }
 

@@ -18,11 +18,7 @@ export async function connectUntil(
 ): Promise<Client> {
   signal.throwIfAborted()
   const client = await connect(address, { ...options, signal, settings: { ...KEEPALIVES, ...options.settings } })
-  const cut = (): void => void client.connection.stream.destroy()
-  if (signal.aborted) cut()
   signal.throwIfAborted()
-  signal.addEventListener('abort', cut, { once: true })
-  client.once('end', () => signal.removeEventListener('abort', cut))
   // Some managed services allow session_replication_role only in a SET statement, and not as a startup option.
   await client.query(`set synchronous_commit = local; do $$ begin
     if current_setting('session_replication_role') = 'replica' then set session_replication_role = origin; end if; end $$`)
