@@ -18,6 +18,7 @@ import {
 } from '@meridian/deploy'
 import type { ExitPolicy, RegionFolder, SupervisorEvent, Topology } from '@meridian/deploy'
 import type { Promotion } from '@meridian/drill/faults/fault'
+import { STOP_LEASE_MS } from '@meridian/global'
 import { systemClock } from '@meridian/loop'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 
@@ -246,7 +247,9 @@ export async function startWorld(options: WorldOptions): Promise<World> {
         refuseBadConfig(supervisor, processes)
         return readiness(regions, supervisor.list(), lacking)
       }
-      await until('no majority of the regions serves', STILL_MS_MAX, statuses, signal, async () => {
+      // A region that has lost its etcd first waits out its last lease, which the stop of the earlier world has lengthened.
+      const stillMsMax = STILL_MS_MAX + (state === 'kept' ? STOP_LEASE_MS : 0)
+      await until('no majority of the regions serves', stillMsMax, statuses, signal, async () => {
         const { serves, missing } = await look()
         if (serves) return true
         throw new Error(`missing: ${missing.join(', ')}`)
