@@ -124,6 +124,16 @@ describe('OwnershipService', () => {
     expect(told.at(-1)).toBe('lookup')
   })
 
+  it.each([
+    ['UNAVAILABLE', 'this region cannot reach a majority of the global tier: etcd says no'],
+    ['FORBIDDEN', 'etcd says no'],
+  ])('names the global tier only if a read before an answer is UNAVAILABLE (%s)', async (code, message) => {
+    await using s = await openGlobalServer(new MemoryCluster(), 'a')
+    const details = { grpc: 'a status' }
+    s.store.list = () => Promise.reject(new MeridianError(code, 'etcd says no', { details }))
+    await expect(s.service.catchUp(s.signal)).rejects.toMatchObject({ code, message, details })
+  })
+
   it('writes a hold when a budget is lowered, and none when it is raised (G5)', async () => {
     await using s = await openGlobalServer(new MemoryCluster(), 'a')
     await s.service.mutate(nextOperation(), create, s.signal)

@@ -270,7 +270,13 @@ export class OwnershipService {
   async catchUp(signal: AbortSignal): Promise<void> {
     const { store, clock, meter = unmetered } = this.#options
     const startedMs = clock.nowMs()
-    const { revision } = await store.list(INCARNATION_KEY, { consistency: 'linearizable', signal })
+    const { revision } = await store
+      .list(INCARNATION_KEY, { consistency: 'linearizable', signal })
+      .catch((cause: unknown) => {
+        if (signal.aborted || !isMeridianError(cause, 'UNAVAILABLE')) throw cause
+        const message = `this region cannot reach a majority of the global tier: ${cause.message}`
+        throw new MeridianError('UNAVAILABLE', message, { cause, details: cause.details })
+      })
     await this.#applied(revision, signal)
     meter('lookup', clock.nowMs() - startedMs)
   }
