@@ -9,8 +9,8 @@ export interface MutationOptions {
   readonly operation?: OperationId
 }
 
-export const operationOption = (): Option =>
-  new Option('--operation <id>', 'id of this change; a repeated id does not repeat the change').argParser(operationId)
+export const operationOption = (effect = 'a repeated id does not repeat the change'): Option =>
+  new Option('--operation <id>', `id of this change; ${effect}`).argParser(operationId)
 
 export const expectOption = (of: string): Option =>
   new Option('--expect-generation <n>', `refuse unless ${of} has this generation`).argParser(parseGeneration)

@@ -23,6 +23,7 @@ const SECRET_FILE = [
   '--secret-file <path>',
   'use the secret in this file, or on stdin for "-"; default: a new one',
 ] as const
+const REPEATED_ID = "the id of the webhook's last change does not repeat that change"
 const SECRET_FILE_BYTES_MAX = 4096
 const OVERLAP_MS_MAX = 7 * 86_400_000
 /** The server waits 15 s for a receiver. */
@@ -83,7 +84,7 @@ function addSet(group: Command): void {
     .option('--allow-http', 'accept an address without TLS on another machine')
     .option('--skip-pending', 'give up the events that are not delivered yet')
     .option('--dry-run', 'only check the request')
-    .addOption(operationOption())
+    .addOption(operationOption(REPEATED_ID))
     .action(async (name: string, url: string, options: SetOptions, self: Command) => {
       const context = contextOf(self)
       const { type = [], allowHttp = false, skipPending = false } = options
@@ -113,7 +114,7 @@ function addRotate(group: Command): void {
     .option(...SECRET_FILE)
     .option('--overlap <duration>', 'how long the old secret also signs: 0 to 7d (default: 24h)', parseOverlap)
     .option('--dry-run', 'only check the request')
-    .addOption(operationOption())
+    .addOption(operationOption(REPEATED_ID))
     .action(async (name: string, options: ChangeOptions & { readonly overlap?: number }, self: Command) => {
       const context = contextOf(self)
       const changed = await change(context, options, (connection, common) =>
