@@ -3,6 +3,7 @@ import { appendFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { MeridianClient } from '@meridian/client'
 import { childrenOf, isAlive } from '@meridian/deploy'
+import { moveGlobalLeader } from '@meridian/lab'
 import type { World } from '@meridian/lab'
 import type { Route } from '@meridian/router'
 import { ChannelPool } from '@meridian/rpc'
@@ -336,7 +337,8 @@ it('a backup restores all data after the loss of all regions, and running client
   // Includes the build of the S3 server.
 }, 300_000)
 
-it('a backup that misses a region says how to leave it out', async () => {
+it('a backup that misses a region says how to leave it out, also if that region led the global tier', async () => {
+  await moveGlobalLeader(world, WEST)
   await killRegion(world, WEST)
   const { code, err } = await meridian(data, 'backup', 'create', '--to', join(data, '..', 'in-an-outage'))
   expect(code).not.toBe(0)

@@ -17,6 +17,7 @@ import { readShard } from './shard-reader.ts'
 const RANGES_AT_ONCE = 4
 /** Shards of a range whose first part is fetched ahead. A part has about 1 MB. */
 const SHARDS_AHEAD = 16
+const CUT_ATTEMPTS_MAX = 3
 
 export interface CreateBackupOptions {
   readonly client: MeridianClient
@@ -149,15 +150,25 @@ function restrictedRanges(
 
 type Cut = Omit<TierPart, 'records'> & { readonly stamp: string }
 
-/** @param region undefined: the global tier */
+/**
+ * The commit of a cut can be lost with etcd's leader. It is then repeated, because a second cut does no harm.
+ *
+ * @param region undefined: the global tier
+ */
 async function cutTier(
   { client, timeoutMs, signal }: CreateBackupOptions,
   region: RegionId | undefined,
   stamp: string | undefined,
 ): Promise<Cut> {
   const call = client.calls.of(BackupServiceDefinition, { timeoutMs, signal }, region)
-  const cut = await call.cutTier({ regional: region !== undefined, stamp: stamp ?? '' })
-  return { stamp: cut.stamp, incarnation: String(cut.incarnation), revision: String(cut.revision) }
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      const cut = await call.cutTier({ regional: region !== undefined, stamp: stamp ?? '' })
+      return { stamp: cut.stamp, incarnation: String(cut.incarnation), revision: String(cut.revision) }
+    } catch (error) {
+      if (attempt === CUT_ATTEMPTS_MAX || !isMeridianError(error, 'OUTCOME_UNKNOWN')) throw error
+    }
+  }
 }
 
 async function readTier(
