@@ -2869,7 +2869,7 @@ declare
   doubt jsonb;
 begin
   -- An upgrade and uninstall change the triggers.
-  if not exists (select from meridian.installation where complete and version >= 6) then
+  if not exists (select from meridian.installation where complete and version >= 7) then
     delete from meridian.seen;
     return '{}';
   end if;

@@ -441,4 +441,4 @@ export { FOLLOWED_PREFIX } from './records/records.ts'
 /** @internal */
 export { PAYLOAD_PREFIX, referencedDigest, referenceTo } from './records/payload.ts'
 /** @internal */
-export { PAYLOADS_VERSION } from './release.ts'
+export { PAYLOADS_VERSION, SAFE_DEFAULTS_VERSION } from './release.ts'

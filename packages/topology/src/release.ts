@@ -28,8 +28,9 @@ export interface Release {
  * - Format 6: the global tier records which synchronous standby is in step, and only that one takes over by itself; a region's
  *   lease may have planned stops, and a range without a standby an endless lease.
  * - Format 7: the global tier has only the digests of webhooks, notes and large values, and erased tenants by a keyed hash.
+ * - Format 8: a takeover is automatic only within a stated loss, and the global tier lists the readers of the global rows.
  */
-export const RELEASE: Release = { version: '0.8.0', format: 7, oldestFormat: 1 }
+export const RELEASE: Release = { version: '0.9.0', format: 8, oldestFormat: 1 }
 
 /** The cluster version from which on a shard can be cut in two, and two can be merged. */
 export const CUT_SHARDS_VERSION = 3
@@ -60,8 +61,11 @@ export const PLANNED_STOP_VERSION = 6
 /** The cluster version from which on values leave the global tier. Older servers can read neither a digest nor a hashed erasure. */
 export const PAYLOADS_VERSION = 7
 
+/** The cluster version from which on no acknowledged write is lost, and no read is stale, unless a user has chosen that. */
+export const SAFE_DEFAULTS_VERSION = 8
+
 /** The first version that writes each format, from format 1 on. */
-const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.8.0']
+const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.8.0', '0.9.0']
 
 /** Whether a version can run in a world with this cluster version, as far as this release knows. */
 export function canRun(version: string, clusterVersion: number): boolean {

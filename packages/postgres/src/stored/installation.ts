@@ -15,7 +15,7 @@ import { directoryColumnSql, directoryViaSql } from './sql/kind-sql.ts'
 // compared between regions, and local tables are left alone.
 
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
-export const SCHEMA_VERSION = 6
+export const SCHEMA_VERSION = 7
 /** The first schema version with local tables, a custom tenant setting, and subscriptions that several ranges share. */
 const SHARED_STREAMS_SCHEMA = 3
 /** The first schema version with directory tables. */
