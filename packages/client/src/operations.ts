@@ -20,7 +20,7 @@ import type {
   ReplicaMove,
   Settings,
 } from '@meridian/protocol'
-import { keyBytes, MeridianError } from '@meridian/topology'
+import { DEFAULT_BUDGET_MS, EMPTY_KEY, keyBytes, MeridianError } from '@meridian/topology'
 import type {
   FailoverPolicy,
   Generation,
@@ -177,27 +177,40 @@ export class Operations {
     return (await this.#calls.of(RegionServiceDefinition, options, from).listRegions({})).regions
   }
 
+  /**
+   * Says who may take a range over. `{ maxLagMs: 30_000 }` and `{ maxLagMs: 'any' }` allow an automatic takeover that loses so
+   * much, and `{ failover: 'auto' }` one that loses nothing. `{ failover: 'manual' }` has a budget of 5 minutes.
+   *
+   * @param of without a key: all ranges of the keyspace, of which the first is returned
+   * @param policy `maxLagMs` 0 removes the limit of a range, and leaves a manual one manual
+   */
   async setPolicy(
     operation: OperationId,
-    of: { readonly keyspace: KeyspaceName; readonly key: Key },
-    /** What is absent stays as it is. `maxLagMs` 0: no limit. */
+    of: { readonly keyspace: KeyspaceName; readonly key?: Key | undefined },
     policy: {
       readonly failover?: FailoverPolicy | undefined
-      readonly budgetMs?: number
-      readonly maxLagMs?: number | undefined
+      readonly budgetMs?: number | undefined
+      readonly maxLagMs?: number | 'any' | undefined
     },
     options?: CallOptions,
   ): Promise<RangeDescriptor> {
+    const { maxLagMs, failover = maxLagMs ? 'auto' : '' } = policy
     const request = {
       operation,
       keyspace: of.keyspace,
-      key: buffer(of.key),
-      failover: policy.failover ?? '',
-      budgetMs: BigInt(policy.budgetMs ?? 0),
-      maxLagMs: policy.maxLagMs,
+      key: buffer(of.key ?? EMPTY_KEY),
+      failover,
+      budgetMs: BigInt(policy.budgetMs ?? (failover === 'manual' ? DEFAULT_BUDGET_MS : 0)),
+      maxLagMs: maxLagMs === 'any' ? 0 : maxLagMs,
+      ...(of.key === undefined && { wholeKeyspace: true }),
     }
-    const { range } = await this.#calls.of(RegionServiceDefinition, options).setRangePolicy(request)
-    if (policy.maxLagMs && range?.maxLagMs === undefined)
+    const { range, rangeCount } = await this.#calls.of(RegionServiceDefinition, options).setRangePolicy(request)
+    if (of.key === undefined && rangeCount === undefined)
+      throw new MeridianError(
+        'VERSION_MISMATCH',
+        'Only the first range has the policy: the server runs an older version. See meridian upgrade status',
+      )
+    if (request.maxLagMs && range?.maxLagMs === undefined)
       throw new MeridianError(
         'VERSION_MISMATCH',
         'The lag limit is not set: the server runs an older version. See meridian upgrade status',

@@ -4,6 +4,7 @@ import {
   keyspaceName,
   messageOf,
   parseKey,
+  parseMaxLag,
   poolName,
   regionId,
   REPLICAS_MAX,
@@ -52,7 +53,9 @@ const range = z.strictObject({
   demandRegions: z.array(parsed(regionId)).optional(),
   failover: z.enum(['auto', 'manual']).optional(),
   budget: duration.optional().describe('With manual failover: such as 10m, or none.'),
-  maxLag: duration.optional().describe('Such as 30s, or none.'),
+  maxLag: parsed((text) => (text === 'none' ? 0 : parseMaxLag(text)))
+    .optional()
+    .describe('What an automatic takeover may lose: 15s or more, or any. Without it, auto needs a standby in step.'),
 })
 
 const tenant = z.strictObject({

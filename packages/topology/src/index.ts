@@ -123,6 +123,16 @@ export {
   sameReplication,
   STANDBYS_MAX,
 } from './ranges/range-descriptor.ts'
+export {
+  budgetOf,
+  DEFAULT_BUDGET_MS,
+  lagLimitComplaint,
+  maxLagOf,
+  parseMaxLag,
+  samePolicy,
+  statedPolicy,
+} from './ranges/takeover-policy.ts'
+export type { MaxLag, TakeoverPolicy } from './ranges/takeover-policy.ts'
 export { hasOpenMerge, isMerging, withoutMerge } from './pages/shard-merge.ts'
 export type { MergeStep } from './pages/shard-merge.ts'
 export type { FailoverPolicy, RangeDescriptor, RangeStatus, ReplicationPolicy } from './ranges/range-descriptor.ts'

@@ -74,7 +74,7 @@ it.each([
   ['node drain us-east-db', 'keep one replica of each shard'],
   ['get shop/42', 'connect to its proxy, or to us-east-db.test:5432'],
   ['put shop/42 x', 'connect to its proxy, or to us-east-db.test:5432'],
-  ['range policy kv/ --max-lag 5s', 'do not tell how far a standby is behind'],
+  ['range policy kv/ --max-lag 15s', 'do not tell how far a standby is behind'],
 ])('%s is refused', async (line, why) => {
   const { code, out, err } = await run(line)
   expect((out + err).replaceAll(/\s+/g, ' ')).toContain(why)
@@ -155,10 +155,10 @@ it('what-if and tax tell of a synchronous standby', async () => {
 
 it('a standby beyond the lag limit does not take over, until it has what the lost owner wrote', async () => {
   const usual = east.asStandby
-  await said('range policy shop/ --max-lag 3s')
+  await said('range policy shop/ --max-lag 15s')
   const sinceMs = Date.now() - 60_000
   east.asStandby = (shard) => ({ ...usual(shard), behindMs: Date.now() - sinceMs })
-  const why = 'us-east is further behind than the lag limit of 3'
+  const why = 'us-east is further behind than the lag limit of 15'
   // No real copy goes back in time. So whoever decides the takeover must have seen this one.
   for (const region of ['us-east', 'ap-southeast']) {
     const forecast = async () => (await run(`region what-if eu-west --region ${region} --json`)).out

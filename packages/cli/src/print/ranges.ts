@@ -7,11 +7,12 @@ import {
   formatKey,
   formatMs,
   loadPolicyOf,
+  maxLagOf,
   rangeIsOpen,
   replicasOf,
   spreadOf,
 } from '@meridian/topology'
-import type { Key, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { Key, KeyspaceName, RangeDescriptor, RegionId, TakeoverPolicy } from '@meridian/topology'
 import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
 
@@ -41,6 +42,7 @@ export function rangeJson(range: RangeDescriptor) {
     failover,
     budgetMs,
     ...(range.maxLagMs !== undefined && { maxLagMs: range.maxLagMs }),
+    ...(maxLagOf(range) === 'any' && { anyLag: true }),
     ...(range.pool !== undefined && { pool: range.pool }),
     ...(range.integerKeys === true && { integerKeys: true }),
     ...(allowedRegions(range) && { residency: residencyJson(range) }),
@@ -73,14 +75,29 @@ export function lostNotes(lost: LostRanges): string[] {
   ]
 }
 
-/** `auto`, `auto, lag 30.0 s`, or `manual 10.0 min`. */
-export function policyText({
-  failover,
-  budgetMs,
-  maxLagMs,
-}: Pick<RangeDescriptor, 'failover' | 'budgetMs' | 'maxLagMs'>): string {
-  if (failover === 'auto' && maxLagMs !== undefined) return `auto, lag ${formatMs(maxLagMs)}`
+/** `auto`, `auto, lag 30.0 s`, `auto, any lag`, or `manual 10.0 min`. */
+export function policyText(policy: TakeoverPolicy): string {
+  const { failover, budgetMs } = policy
+  const maxLag = maxLagOf(policy)
+  if (failover === 'auto' && maxLag !== undefined)
+    return maxLag === 'any' ? 'auto, any lag' : `auto, lag ${formatMs(maxLag)}`
   return budgetMs === 0 ? failover : `${failover} ${formatMs(budgetMs)}`
+}
+
+/** What the policy means when the owner's region is lost. */
+export function policySentence(policy: TakeoverPolicy): string {
+  if (policy.failover === 'manual') {
+    const budget = policy.budgetMs === 0 ? 'until its lease ends' : `for ${formatMs(policy.budgetMs)}`
+    return `a person decides about a failover, and an owner that is cut off writes on ${budget}`
+  }
+  const maxLag = maxLagOf(policy)
+  if (maxLag === undefined)
+    return 'only a synchronous standby that is in step takes over by itself, which loses nothing'
+  const loss =
+    maxLag === 'any'
+      ? 'however many acknowledged writes that loses'
+      : `if that loses at most ${formatMs(maxLag)} of acknowledged writes`
+  return `a standby takes over by itself, ${loss}`
 }
 
 const STATUS_TONES = { vacant: 'faint', active: 'good', moving: 'title', frozen: 'bad' } as const

@@ -140,7 +140,11 @@ describe('OwnershipService', () => {
     await s.service.mutate(nextOperation(), split('M'), s.signal)
     const policy = (failover: 'auto' | 'manual', budgetMs: number) =>
       ({ kind: 'set-policy', keyspace: CITIES, start: keyOfText('M'), failover, budgetMs }) as const
+    // Nobody writes to a vacant range.
+    await s.service.mutate(nextOperation(), policy('manual', 90_000), s.signal)
     await s.service.mutate(nextOperation(), policy('manual', 30_000), s.signal)
+    const openings = [{ start: keyOfText('M'), bounds: [] }]
+    await s.service.mutate(nextOperation(), { kind: 'activate', keyspace: CITIES, openings }, s.signal)
     await s.service.mutate(nextOperation(), policy('manual', 60_000), s.signal)
     await s.service.catchUp(s.signal)
     expect([...s.view.budgetHolds]).toEqual([])

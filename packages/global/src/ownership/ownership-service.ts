@@ -30,7 +30,7 @@ import type {
   RangeDescriptor,
   Revision,
 } from '@meridian/topology'
-import { budgetHoldKey, encodeBudgetHold } from '../region-lease/budget-hold.ts'
+import { budgetHoldKey, encodeBudgetHold, holdAfter } from '../region-lease/budget-hold.ts'
 import type { GlobalView } from '../global-view.ts'
 import { unmetered } from './operation-meter.ts'
 import type { OperationMeter } from './operation-meter.ts'
@@ -370,14 +370,9 @@ export class OwnershipService {
       key,
       value: Buffer.from(value),
     })
-    // The owner may still go on by the old budget: see BudgetHold.
-    const lowered = decision.puts.flatMap((range) => {
-      const before = decision.touched.find((each) => each.rangeId === range.rangeId)
-      if (before === undefined || before.owner !== range.owner || range.budgetMs >= before.budgetMs) return []
-      return [put(budgetHoldKey(operation), encodeBudgetHold({ ...range, budgetMs: before.budgetMs }))]
-    })
+    const hold = holdAfter(decision)
     return [
-      ...lowered,
+      ...(hold === undefined ? [] : [put(budgetHoldKey(operation), encodeBudgetHold(hold))]),
       put(operationKey(operation), encodeOperation({ fingerprint, wallMs: stamp.wallMs, ranges: decision.puts })),
       ...decision.removes.map((range): Operation => ({ kind: 'delete', key: rangeKey(range.keyspace, range.start) })),
       ...decision.puts.map((range) => put(rangeKey(range.keyspace, range.start), encodeRange(range))),

@@ -1,5 +1,5 @@
 import { toWireRange } from '@meridian/protocol'
-import type { RegionServiceDefinition } from '@meridian/protocol'
+import type { RegionServiceDefinition, SetRangePolicyRequest } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
   BUDGET_MS_MAX,
@@ -8,9 +8,13 @@ import {
   invalidField,
   keyOfBytes,
   keyspaceName,
+  lagLimitComplaint,
+  operationId,
+  OWNERSHIP_BATCH_MAX,
   POOLS_VERSION,
+  statedPolicy,
 } from '@meridian/topology'
-import type { FailoverPolicy } from '@meridian/topology'
+import type { FailoverPolicy, OperationId, OwnershipCommand, TakeoverPolicy } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import type { OwnershipService } from './ownership-service.ts'
@@ -23,6 +27,8 @@ export interface PolicyParts {
   readonly nodesOf: NodesOf
 }
 
+type SetPolicyCommand = Extract<OwnershipCommand, { kind: 'set-policy' }>
+
 export function policyHandlers(
   parts: () => PolicyParts,
 ): Pick<HandlersOf<typeof RegionServiceDefinition>, 'setRangePolicy'> {
@@ -30,32 +36,51 @@ export function policyHandlers(
     setRangePolicy: async (request, call) => {
       const { ownership, globalView, nodesOf } = parts()
       const keyspace = keyspaceName(request.keyspace)
-      const { maxLagMs } = request
-      const asked = request.failover === '' && maxLagMs !== undefined ? undefined : policyOf(request.failover)
-      if (request.budgetMs > BigInt(BUDGET_MS_MAX)) {
-        throw invalidField('budgetMs', `a budget is at most ${BUDGET_MS_MAX} ms, a day`)
-      }
-      const range = await ownership.lookup(keyspace, keyOfBytes(request.key), call.signal)
-      if (maxLagMs !== undefined && maxLagMs > 0) {
+      const { signal } = call
+      const range = await ownership.lookup(keyspace, keyOfBytes(request.key), signal)
+      const isWhole = request.wholeKeyspace === true
+      const policy = askedPolicy(request, range)
+      if (policy.maxLagMs !== undefined) {
         checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for a lag limit')
         checkRangeCan(nodesOf, range, 'lag', 'maxLagMs')
       }
-      const { start } = range
-      const { failover, budgetMs } =
-        asked === undefined ? range : { failover: asked, budgetMs: Number(request.budgetMs) }
-      const command = {
-        kind: 'set-policy',
-        keyspace,
-        start,
-        failover,
-        budgetMs,
-        ...(maxLagMs !== undefined && { maxLagMs }),
-      } as const
-      const { ranges } = await mutateOrPreview(parts(), request, command, call.signal)
+      const command = { kind: 'set-policy', keyspace, ...(!isWhole && { start: range.start }), ...policy } as const
+      const { ranges } = await mutateOrPreview(parts(), request, command, signal)
+      if (isWhole && request.validateOnly !== true)
+        await setRemaining(ownership, operationId(request.operation), command, ranges.length, signal)
       // If the range has this policy already, nothing was written.
-      return { range: toWireRange(ranges[0] ?? ownership.lookupLocal(keyspace, start)) }
+      const changed = ranges.find(({ start }) => start === range.start) ?? ownership.lookupLocal(keyspace, range.start)
+      return { range: toWireRange(changed), ...(isWhole && { rangeCount: globalView.ranges.list(keyspace).length }) }
     },
   }
+}
+
+/** Repeats a command for a whole keyspace, whose first commit has changed `changed` ranges, until it has reached them all. */
+async function setRemaining(
+  ownership: PolicyParts['ownership'],
+  operation: OperationId,
+  command: SetPolicyCommand,
+  changed: number,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let [batch, last] = [2, changed]; last >= OWNERSHIP_BATCH_MAX; batch += 1)
+    last = (await ownership.mutate(operationId(`${operation.slice(-56)}:${batch}`), command, signal)).ranges.length
+}
+
+function askedPolicy(request: SetRangePolicyRequest, present: TakeoverPolicy): TakeoverPolicy {
+  const { failover, maxLagMs, wholeKeyspace } = request
+  if (request.budgetMs > BigInt(BUDGET_MS_MAX))
+    throw invalidField('budgetMs', `a budget is at most ${BUDGET_MS_MAX} ms, a day`)
+  // Removing a limit does not make a manual range automatic.
+  if (failover === '' && maxLagMs === 0 && wholeKeyspace !== true)
+    return statedPolicy({ failover: present.failover, budgetMs: present.budgetMs, maxLag: 'any' })
+  const complaint = maxLagMs ? lagLimitComplaint(maxLagMs) : undefined
+  if (complaint !== undefined) throw invalidField('maxLagMs', complaint)
+  return statedPolicy({
+    failover: failover === '' && maxLagMs ? 'auto' : policyOf(failover),
+    budgetMs: Number(request.budgetMs),
+    maxLag: maxLagMs === 0 ? 'any' : maxLagMs,
+  })
 }
 
 function policyOf(text: string): FailoverPolicy {

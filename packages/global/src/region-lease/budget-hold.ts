@@ -1,5 +1,5 @@
-import { integer, keyField, keyspaceName, RecordCodec, text } from '@meridian/topology'
-import type { KeyRange, KeyspaceName, OperationId } from '@meridian/topology'
+import { budgetOf, integer, keyField, keyspaceName, rangeIsOpen, RecordCodec, text } from '@meridian/topology'
+import type { KeyRange, KeyspaceName, OperationId, OwnershipChange } from '@meridian/topology'
 
 /**
  * The old budget of keys whose budget was lowered. `set-policy` writes this record in the same commit as the new
@@ -10,6 +10,17 @@ import type { KeyRange, KeyspaceName, OperationId } from '@meridian/topology'
 export interface BudgetHold extends KeyRange {
   readonly keyspace: KeyspaceName
   readonly budgetMs: number
+}
+
+/** The hold that covers every budget which a change lowers. Nobody writes to a vacant range, so it needs none. */
+export function holdAfter({ puts, touched }: OwnershipChange): BudgetHold | undefined {
+  const lowered = puts.flatMap((range) => {
+    const before = touched.find(({ rangeId }) => rangeId === range.rangeId)
+    return before?.owner === range.owner && rangeIsOpen(before) && budgetOf(range) < budgetOf(before) ? [before] : []
+  })
+  const [first, last] = [lowered[0], lowered.at(-1)]
+  if (first === undefined || last === undefined) return undefined
+  return { keyspace: first.keyspace, start: first.start, end: last.end, budgetMs: Math.max(...lowered.map(budgetOf)) }
 }
 
 export const BUDGET_HOLD_PREFIX = '/budget-hold/'

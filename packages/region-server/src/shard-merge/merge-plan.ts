@@ -1,6 +1,14 @@
 import { ownPage } from '@meridian/global'
 import type { BoundsParts } from '@meridian/global'
-import { EMPTY_KEY, MeridianError, sameReplication, sameResidency, shardEnd, shardIndexOf } from '@meridian/topology'
+import {
+  EMPTY_KEY,
+  MeridianError,
+  samePolicy,
+  sameReplication,
+  sameResidency,
+  shardEnd,
+  shardIndexOf,
+} from '@meridian/topology'
 import type { Key, KeyspaceName, OwnershipCommand, RangeDescriptor, Shard } from '@meridian/topology'
 
 /** A shard in its range. */
@@ -65,7 +73,7 @@ function checkAlike(a: RangeDescriptor, b: RangeDescriptor): void {
     throw new MeridianError('INVALID_ARGUMENT', `${both} have different ${what}; make them equal first`)
   }
   if (a.standbys.toSorted().join() !== b.standbys.toSorted().join()) refuse('standby regions')
-  if (a.failover !== b.failover || a.budgetMs !== b.budgetMs) refuse('failover policies')
+  if (!samePolicy(a, b)) refuse('failover policies')
   if (!sameReplication(a, b)) refuse('replication policies')
 }
 

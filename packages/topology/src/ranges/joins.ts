@@ -19,6 +19,7 @@ import type { OnRanges, OwnershipChange, OwnershipContext } from './ownership-ru
 import { rangeIsOpen, sameReplication } from './range-descriptor.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
+import { samePolicy } from './takeover-policy.ts'
 import { sameResidency } from './residency.ts'
 import { birthOf, birthsFor, birthsIn } from './shard-births.ts'
 
@@ -42,9 +43,6 @@ export interface JoinCommand extends OnRanges {
 /** Neighbours in key order. */
 type Run = [RangeDescriptor, ...RangeDescriptor[]]
 
-const sameFailover = (a: RangeDescriptor, b: RangeDescriptor): boolean =>
-  a.failover === b.failover && a.budgetMs === b.budgetMs && a.maxLagMs === b.maxLagMs
-
 /** Whether nobody needs the bound between two neighbours (T16). */
 export function mayVanish(
   left: RangeDescriptor,
@@ -58,7 +56,7 @@ export function mayVanish(
     left.status === right.status &&
     (left.status === 'active' || left.status === 'vacant') &&
     left.standbys.join() === right.standbys.join() &&
-    sameFailover(left, right) &&
+    samePolicy(left, right) &&
     sameResidency(left, right) &&
     sameReplication(left, right)
   )
@@ -141,7 +139,7 @@ function mergeableBefore(map: RangeMap, right: RangeDescriptor): RangeDescriptor
     refuse('RANGE_BUSY', `${named(left)} is ${left.status} and ${named(right)} is ${right.status}`, { keyspace })
   }
   // Otherwise, one half would silently get the budget of the other.
-  if (!sameFailover(left, right)) {
+  if (!samePolicy(left, right)) {
     refuse('RANGE_BUSY', `${named(left)} and ${named(right)} have different failover policies`, { keyspace })
   }
   if (!sameReplication(left, right)) {

@@ -8,13 +8,16 @@ import {
   decided,
   following,
   named,
+  OWNERSHIP_BATCH_MAX,
   RANGES_PER_COMMIT_MAX,
   refuse,
   startingAt,
 } from './ownership-rules.ts'
 import { policyComplaint, replicationComplaint, sameReplication } from './range-descriptor.ts'
-import type { FailoverPolicy, RangeDescriptor, ReplicationPolicy } from './range-descriptor.ts'
+import type { RangeDescriptor, ReplicationPolicy } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
+import { maxLagOf, samePolicy, statedPolicy } from './takeover-policy.ts'
+import type { TakeoverPolicy } from './takeover-policy.ts'
 import { withoutMerge } from '../pages/shard-merge.ts'
 
 interface OnTransfer extends OnRanges {
@@ -69,13 +72,11 @@ export interface TakeOverCommand extends OnRanges {
   readonly takes: readonly Taking[]
 }
 
-export interface SetPolicyCommand extends OnRanges {
+/** Replaces the whole policy. */
+export interface SetPolicyCommand extends OnRanges, TakeoverPolicy {
   readonly kind: 'set-policy'
-  readonly start: Key
-  readonly failover: FailoverPolicy
-  readonly budgetMs: number
-  /** 0: no limit. Absent: it stays as it is. */
-  readonly maxLagMs?: number
+  /** Absent: the first ranges of the keyspace that have another policy, as many as fit into one commit. */
+  readonly start?: Key
 }
 
 /** Sets what these ranges want of their replicas. Their regions bring it about afterwards. */
@@ -183,20 +184,23 @@ export function markLost(map: RangeMap, command: MarkLostCommand, context: Owner
 }
 
 export function setPolicy(map: RangeMap, command: SetPolicyCommand, context: OwnershipContext): OwnershipChange {
-  const { failover, budgetMs } = command
-  const range = startingAt(map, command.keyspace, command.start)
-  const { maxLagMs: before = 0, ...unlimited } = range
-  const { maxLagMs = before } = command
-  const next = { ...unlimited, failover, budgetMs, ...(maxLagMs !== 0 && { maxLagMs }) }
-  const complaint = policyComplaint(next)
+  const { keyspace, start, failover, budgetMs } = command
+  const policy = statedPolicy({ failover, budgetMs, maxLag: maxLagOf(command) })
+  const complaint = policyComplaint(policy)
   if (complaint !== undefined) {
-    const field = policyComplaint({ ...next, budgetMs: 0 }) === undefined ? 'budgetMs' : 'maxLagMs'
-    refuse('INVALID_ARGUMENT', `${named(range)}: ${complaint}`, { field })
+    const field = policyComplaint({ ...policy, budgetMs: 0 }) === undefined ? 'budgetMs' : 'maxLagMs'
+    refuse('INVALID_ARGUMENT', `the policy is invalid: ${complaint}`, { field })
   }
-  checkNoTransfer(range)
-  const same = range.failover === failover && range.budgetMs === budgetMs && before === maxLagMs
-  const puts = same ? [] : [{ ...next, ...decided(context, range.generation) }]
-  return { ok: true, puts, removes: [], touched: [range], nextRangeId: context.nextRangeId }
+  const differs = (range: RangeDescriptor): boolean => !samePolicy(range, policy)
+  const touched =
+    start === undefined
+      ? map.list(keyspace).filter(differs).slice(0, OWNERSHIP_BATCH_MAX)
+      : [startingAt(map, keyspace, start)]
+  touched.forEach(checkNoTransfer)
+  const puts = touched
+    .filter(differs)
+    .map(({ maxLagMs: _, anyLag: __, ...range }) => ({ ...range, ...policy, ...decided(context, range.generation) }))
+  return { ok: true, puts, removes: [], touched, nextRangeId: context.nextRangeId }
 }
 
 export function setReplication(

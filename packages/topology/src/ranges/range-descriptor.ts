@@ -99,8 +99,10 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
   readonly budgetMs: number
   /** Its keys are integers, as its nodes declared when the keyspace was created. Commands then add the leading zeros. */
   readonly integerKeys?: boolean
-  /** No standby that is further behind takes the range over automatically, ms. Absent: no limit. */
+  /** An automatic takeover may lose the acknowledged writes of so many ms. Read it with `maxLagOf`. */
   readonly maxLagMs?: number
+  /** An automatic takeover may lose any amount. Without this and `maxLagMs`, only a standby that is in step takes over. */
+  readonly anyLag?: boolean
   /** The operation that wrote this record. While the range is moving or frozen, the transfer. */
   readonly operation: OperationId
   /**

@@ -54,6 +54,7 @@ const ranges = new RecordCodec<Omit<RangeDescriptor, 'minSchema'>>(
     failover: oneOf(FAILOVER_POLICIES),
     budgetMs: integer(),
     maxLagMs: optional(integer()),
+    anyLag: optional(flag),
     integerKeys: optional(flag),
     pool: optional(text(poolName)),
     replicas: optional(integer()),

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import type { Command } from 'commander'
 import type { MeridianClient } from '@meridian/client'
 import { EXIT_CODES, OwnershipServiceDefinition, ResidencyServiceDefinition } from '@meridian/protocol'
-import { counted, isMeridianError, keyBytes, MeridianError, operationId } from '@meridian/topology'
+import { counted, isMeridianError, keyBytes, maxLagOf, MeridianError, operationId } from '@meridian/topology'
 import type { KeyspaceName, NodeRecord, OperationId, RangeDescriptor } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
 import { confirm } from '../../input/confirm.ts'
@@ -278,8 +278,10 @@ async function carryOut(
         regions ? server().setResidency({ ...request, regions: [...regions] }) : server().clearResidency(request),
       )
     }
-    case 'set-policy':
-      return send(() => operations.setPolicy(id, { keyspace, key: change.start }, change, call))
+    case 'set-policy': {
+      const policy = { ...change, maxLagMs: maxLagOf(change) }
+      return send(() => operations.setPolicy(id, { keyspace, key: change.start }, policy, call))
+    }
     case 'activate':
       return send(() =>
         control.open(

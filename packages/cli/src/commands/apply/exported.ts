@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { formatBound, formatKey, replicasOf, soleTenantOf, tenantTypeOf } from '@meridian/topology'
 import type { KeyType, NodeRecord, RangeDescriptor } from '@meridian/topology'
-import { durationText, REPLICATION } from './plan.ts'
+import { policyFields, REPLICATION } from './plan.ts'
 import type { TenantEntry } from './tenant-plan.ts'
 
 /** JSON has all 19 digits of an integer bound. */
@@ -17,10 +17,7 @@ const policyOf = (range: RangeDescriptor) => ({
   open: range.status !== 'vacant',
   ...Object.fromEntries(REPLICATION.flatMap((field) => (range[field] === undefined ? [] : [[field, range[field]]]))),
   replicas: replicasOf(range),
-  failover: range.failover,
-  // Other ranges cannot have them.
-  ...(range.failover === 'manual' && { budget: durationText(range.budgetMs) }),
-  ...(range.pool !== undefined && { maxLag: durationText(range.maxLagMs ?? 0) }),
+  ...policyFields(range),
 })
 
 /** The content of a file for which the plan is empty. @param nodes they tell which keyspaces have tenants */

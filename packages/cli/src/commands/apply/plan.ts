@@ -2,11 +2,12 @@ import type { Problem } from '@meridian/deploy'
 import type { Desired } from '@meridian/deploy/desired'
 import {
   asIntegerKey,
+  checkRegions,
   decideOwnership,
   EMPTY_KEY,
-  checkRegions,
   formatPlace,
   lastAtOrBelow,
+  maxLagOf,
   mayVanish,
   operationId,
   poolCan,
@@ -14,8 +15,10 @@ import {
   rangeId,
   RangeMap,
   residencyRule,
+  samePolicy,
   sameReplication,
   STANDBYS_MAX,
+  statedPolicy,
   tenantTypeOf,
   withResidency,
 } from '@meridian/topology'
@@ -28,6 +31,7 @@ import type {
   RangeDescriptor,
   RegionId,
   ReplicationPolicy,
+  TakeoverPolicy,
 } from '@meridian/topology'
 import { checkKnown, collecting, refuse } from './problems.ts'
 import { copiesOutside, ruleName, ruleStep, stepBeforeMoves } from './residency-plan.ts'
@@ -317,7 +321,7 @@ export function planOf(
   function planRange(range: RangeDescriptor, entry: Entry): void {
     const { keyspace, start } = range
     const name = formatPlace(range)
-    const { owner, failover = range.failover, maxLag: maxLagMs = range.maxLagMs ?? 0 } = entry
+    const { owner } = entry
     if (range.status === 'moving' || range.status === 'frozen')
       return hold(range, `${name} is ${range.status}; apply again after: meridian ops wait ${range.operation}`)
     if (!isHeld(range, owner, name)) {
@@ -354,20 +358,33 @@ export function planOf(
         starts: [start],
         policy,
       })
-    const { budget: budgetMs = failover === 'auto' ? 0 : range.budgetMs } = entry
-    if (failover !== range.failover || budgetMs !== range.budgetMs || maxLagMs !== (range.maxLagMs ?? 0))
-      add(`${name}: failover ${failover}, budget ${durationText(budgetMs)}, maxLag ${durationText(maxLagMs)}`, {
-        kind: 'set-policy',
-        keyspace,
-        start,
-        failover,
-        budgetMs,
-        maxLagMs,
-      })
+    const wanted = wantedPolicy(range, entry)
+    if (!samePolicy(range, wanted)) {
+      const fields = Object.entries(policyFields(wanted)).map((field) => field.join(' '))
+      add(`${name}: ${fields.join(', ')}`, { kind: 'set-policy', keyspace, start, ...wanted })
+    }
     if (entry.open === true && range.status === 'vacant')
       add(`${name}: open`, { kind: 'activate', keyspace, openings: [{ start, bounds: [] }] })
     if (entry.open === false && range.status !== 'vacant')
       plan.held.push(`${name} is open, and no range is ever closed`)
+  }
+}
+
+/** An entry that names `failover` or `maxLag` states the loss anew. `maxLag: none` leaves a manual range manual. */
+function wantedPolicy(range: TakeoverPolicy, entry: Entry): TakeoverPolicy {
+  const { maxLag = entry.failover === undefined ? maxLagOf(range) : undefined } = entry
+  const { failover = entry.maxLag ? 'auto' : range.failover } = entry
+  const { budget: budgetMs = failover === range.failover ? range.budgetMs : undefined } = entry
+  return statedPolicy({ failover, budgetMs, maxLag: maxLag === 0 ? 'any' : maxLag })
+}
+
+/** A policy as a file states it. */
+export function policyFields(policy: TakeoverPolicy): { failover: string; budget?: string; maxLag?: string } {
+  const maxLag = maxLagOf(policy)
+  return {
+    failover: policy.failover,
+    ...(policy.failover === 'manual' && { budget: durationText(policy.budgetMs) }),
+    ...(maxLag !== undefined && { maxLag: maxLag === 'any' ? maxLag : durationText(maxLag) }),
   }
 }
 

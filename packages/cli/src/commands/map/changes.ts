@@ -1,4 +1,4 @@
-import { rangesOverlap, sameReplication, tokensEqual } from '@meridian/topology'
+import { rangesOverlap, samePolicy, sameReplication, tokensEqual } from '@meridian/topology'
 import type { NodeId, Page, RangeDescriptor } from '@meridian/topology'
 import { shardsOf } from '../../ask/map-view.ts'
 import type { MapView, PageView, ShardView } from '../../ask/map-view.ts'
@@ -68,8 +68,7 @@ function rangeDiffers(a: RangeDescriptor, b: RangeDescriptor): boolean {
     a.start !== b.start ||
     a.end !== b.end ||
     a.standbys.join() !== b.standbys.join() ||
-    a.failover !== b.failover ||
-    a.budgetMs !== b.budgetMs ||
+    !samePolicy(a, b) ||
     !sameReplication(a, b)
   )
 }

@@ -1,5 +1,5 @@
-import { BUDGET_MS_MAX, durationMs, FAILOVER_POLICIES, MeridianError } from '@meridian/topology'
-import type { FailoverPolicy, Generation, RegionId } from '@meridian/topology'
+import { durationMs, FAILOVER_POLICIES, keyspaceName, MeridianError, parseMaxLag } from '@meridian/topology'
+import type { FailoverPolicy, Generation, KeyspaceName, MaxLag, RegionId } from '@meridian/topology'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { withExamples } from '../../program/command-help.ts'
@@ -8,7 +8,7 @@ import { parseKeyPath } from '../../input/key-path.ts'
 import type { KeyPath } from '../../input/key-path.ts'
 import { expectOption, mutate, operationOption } from '../../change/mutation.ts'
 import type { MutationOptions } from '../../change/mutation.ts'
-import { rangeJson, rangeLines } from '../../print/ranges.ts'
+import { policySentence, rangeJson, rangeLines } from '../../print/ranges.ts'
 import { contextOf } from '../../program/program.ts'
 import { regionList } from './standby-options.ts'
 import { callOptions, changeRange } from '../../change/range-results.ts'
@@ -16,66 +16,76 @@ import { callOptions, changeRange } from '../../change/range-results.ts'
 interface PolicyOptions extends MutationOptions {
   readonly failover?: FailoverPolicy
   readonly budget?: number
-  readonly maxLag?: number
+  readonly maxLag?: MaxLag
 }
 
-/** 0: no limit. */
-function lagLimitMs(text: string): number {
-  if (text === 'none') return 0
-  const ms = durationMs(text)
-  if (ms >= 1000 && ms <= BUDGET_MS_MAX) return ms
-  throw new MeridianError('INVALID_ARGUMENT', 'a lag limit is from 1s to 24h, or "none"')
-}
+/** One range, or all of a keyspace. */
+type Scope = Partial<KeyPath> & { readonly keyspace: KeyspaceName }
+
+const parseScope = (text: string): Scope => (text.includes('/') ? parseKeyPath(text) : { keyspace: keyspaceName(text) })
+
+const parseBudget = (text: string): number => (text === 'none' || text === '0s' ? 0 : durationMs(text))
 
 export function addRangePolicy(group: Command): void {
   const command = group
     .command('policy')
-    .summary('Set who may take over a range of a failed region.')
+    .summary('Set who may take over the ranges of a failed region.')
     .description(
-      'Sets who may take over the range when its region fails. auto: the failover controller, after about ten seconds. ' +
-        'manual: only an operator; the region may then go on writing for --budget after its last contact.',
+      'Sets who may take over a range when its region fails. --failover manual: only a person, and the owner writes on ' +
+        'for --budget after its last contact. --failover auto: also a synchronous standby that is in step, which loses ' +
+        'nothing. --max-lag: also a standby that lacks at most so much of the acknowledged writes.',
     )
-    .argument('<keyspace/key>', 'a key of the range', parseKeyPath)
-    .addOption(new Option('--failover <policy>', 'who may take over the range').choices([...FAILOVER_POLICIES]))
+    .argument('<keyspace[/key]>', 'a keyspace for all its ranges, or a key for one range', parseScope)
+    .addOption(new Option('--failover <policy>', 'who may take over').choices([...FAILOVER_POLICIES]))
     .addOption(
       new Option(
         '--max-lag <duration>',
-        'no automatic takeover by a standby that is further behind; "none" for no limit',
-      ).argParser(lagLimitMs),
+        'take over automatically if that loses at most so much: 15s or more, or "any"',
+      ).argParser((text) => (text === 'none' ? 0 : parseMaxLag(text))),
     )
     .addOption(
-      new Option('--budget <duration>', 'with manual: how long the region may write without contact').argParser(
-        durationMs,
-      ),
+      new Option(
+        '--budget <duration>',
+        'with manual: how long the owner may write without contact, or "none" (default: 5m)',
+      ).argParser(parseBudget),
     )
     .addOption(operationOption())
-    .action(async (path: KeyPath, options: PolicyOptions, self: Command) => {
+    .action(async (scope: Scope, options: PolicyOptions, self: Command) => {
       const context = contextOf(self)
       const { terminal } = context
-      const { failover, budget: budgetMs = 0, maxLag: maxLagMs } = options
+      const { failover, budget: budgetMs, maxLag: maxLagMs } = options
       if (failover === undefined && maxLagMs === undefined)
         self.error("error: required option '--failover <policy>' or '--max-lag <duration>' not specified")
-      if (failover !== 'manual' && budgetMs > 0) {
+      if (failover !== 'manual' && budgetMs) {
         throw new MeridianError(
           'INVALID_ARGUMENT',
           '--budget needs --failover manual: otherwise two regions could write at once',
         )
       }
+      if (scope.key === undefined && maxLagMs === 0) {
+        throw new MeridianError(
+          'INVALID_ARGUMENT',
+          'write --max-lag any to accept any loss, or --failover auto to accept none',
+        )
+      }
       await using connection = await connect(context, { need: 'nothing' })
       const { operations } = connection.client
       const { operation, result: range } = await mutate(context, options, (id) =>
-        operations.setPolicy(id, path, { failover, budgetMs, maxLagMs }, callOptions(context)),
+        operations.setPolicy(id, scope, { failover, budgetMs, maxLagMs }, callOptions(context)),
       )
       terminal.show(
         () => ({ operation, range: rangeJson(range) }),
-        () => rangeLines([range], terminal.layout),
+        () =>
+          scope.key === undefined
+            ? [`${scope.keyspace}: ${policySentence(range)}`]
+            : [...rangeLines([range], terminal.layout), policySentence(range)],
       )
     })
   withExamples(
     command,
-    'meridian range policy cities/FR --failover manual --budget 10m',
-    'meridian range policy cities/FR --failover auto',
-    'meridian range policy shop/42 --max-lag 30s',
+    'meridian range policy shop --max-lag 30s',
+    'meridian range policy shop/42 --failover manual --budget 10m',
+    'meridian range policy cities/FR --max-lag any',
   )
 }
 

@@ -441,19 +441,28 @@ export interface SetRangePolicyRequest {
   operation: string;
   keyspace: string;
   key: Buffer;
-  /** Empty, with `max_lag_ms`: policy and budget stay as they are. */
+  /** "manual" or "auto". Empty, with a limit in `max_lag_ms`: "auto". Empty, with 0 there: policy and budget stay as they are. */
   failover: string;
+  /** With "manual": how long the owner may write without the global tier. 0: only for the region lease. */
   budgetMs: bigint;
-  /** 0: no limit. Absent: it stays as it is. */
+  /** What an automatic takeover may lose, from 15000 on. 0: any amount. Absent: nothing, so the standby must be in step. */
   maxLagMs?:
     | number
     | undefined;
   /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
-  validateOnly?: boolean | undefined;
+  validateOnly?:
+    | boolean
+    | undefined;
+  /** Sets all ranges of the keyspace. The answer has the range of `key`. */
+  wholeKeyspace?: boolean | undefined;
 }
 
 export interface SetRangePolicyResponse {
-  range: Range | undefined;
+  range:
+    | Range
+    | undefined;
+  /** With `whole_keyspace`: how many ranges have the policy now. */
+  rangeCount?: number | undefined;
 }
 
 export interface DrainNodeRequest {
@@ -4334,6 +4343,7 @@ function createBaseSetRangePolicyRequest(): SetRangePolicyRequest {
     budgetMs: 0n,
     maxLagMs: undefined,
     validateOnly: undefined,
+    wholeKeyspace: undefined,
   };
 }
 
@@ -4362,6 +4372,9 @@ export const SetRangePolicyRequest: MessageFns<SetRangePolicyRequest> = {
     }
     if (message.validateOnly !== undefined) {
       writer.uint32(56).bool(message.validateOnly);
+    }
+    if (message.wholeKeyspace !== undefined) {
+      writer.uint32(64).bool(message.wholeKeyspace);
     }
     return writer;
   },
@@ -4435,6 +4448,14 @@ export const SetRangePolicyRequest: MessageFns<SetRangePolicyRequest> = {
             message.validateOnly = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.wholeKeyspace = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4449,13 +4470,16 @@ export const SetRangePolicyRequest: MessageFns<SetRangePolicyRequest> = {
 };
 
 function createBaseSetRangePolicyResponse(): SetRangePolicyResponse {
-  return { range: undefined };
+  return { range: undefined, rangeCount: undefined };
 }
 
 export const SetRangePolicyResponse: MessageFns<SetRangePolicyResponse> = {
   encode(message: SetRangePolicyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.range !== undefined) {
       Range.encode(message.range, writer.uint32(10).fork()).join();
+    }
+    if (message.rangeCount !== undefined) {
+      writer.uint32(16).uint32(message.rangeCount);
     }
     return writer;
   },
@@ -4479,6 +4503,14 @@ export const SetRangePolicyResponse: MessageFns<SetRangePolicyResponse> = {
             }
 
             message.range = Range.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.rangeCount = reader.uint32();
             continue;
           }
         }

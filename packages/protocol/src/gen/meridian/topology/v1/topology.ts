@@ -62,9 +62,13 @@ export interface Range {
   pool?:
     | string
     | undefined;
-  /** No standby that is further behind takes it over automatically, ms. Absent: no limit. */
+  /** An automatic takeover may lose the acknowledged writes of so many ms. */
   maxLagMs?:
     | number
+    | undefined;
+  /** Without `max_lag_ms`: it may lose any amount. Without both, only a standby that is in step takes over by itself. */
+  anyLag?:
+    | boolean
     | undefined;
   /** Its keys are integers, as 19 digits with leading zeros. */
   integerKeys?:
@@ -374,6 +378,7 @@ function createBaseRange(): Range {
     load: undefined,
     pool: undefined,
     maxLagMs: undefined,
+    anyLag: undefined,
     integerKeys: undefined,
     residency: undefined,
     minSchema: undefined,
@@ -444,6 +449,9 @@ export const Range: MessageFns<Range> = {
     }
     if (message.maxLagMs !== undefined) {
       writer.uint32(144).uint32(message.maxLagMs);
+    }
+    if (message.anyLag !== undefined) {
+      writer.uint32(176).bool(message.anyLag);
     }
     if (message.integerKeys !== undefined) {
       writer.uint32(152).bool(message.integerKeys);
@@ -620,6 +628,14 @@ export const Range: MessageFns<Range> = {
             }
 
             message.maxLagMs = reader.uint32();
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.anyLag = reader.bool();
             continue;
           }
           case 19: {
