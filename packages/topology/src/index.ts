@@ -123,6 +123,7 @@ export {
   sameReplication,
   STANDBYS_MAX,
 } from './ranges/range-descriptor.ts'
+/** @internal */
 export {
   budgetOf,
   DEFAULT_BUDGET_MS,
@@ -132,6 +133,7 @@ export {
   samePolicy,
   statedPolicy,
 } from './ranges/takeover-policy.ts'
+/** @internal */
 export type { MaxLag, TakeoverPolicy } from './ranges/takeover-policy.ts'
 export { hasOpenMerge, isMerging, withoutMerge } from './pages/shard-merge.ts'
 export type { MergeStep } from './pages/shard-merge.ts'
