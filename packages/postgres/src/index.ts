@@ -75,6 +75,8 @@ export { homeTenant } from './db/keys.ts'
 /** @internal */
 export { GLOBAL_WRITES } from './stored/fence/global-sql.ts'
 /** @internal */
+export { undisguised } from './stored/uncatchable.ts'
+/** @internal */
 export { runServerCommand } from './db/local/data-folder.ts'
 export { createServerData, serverCommand, serverFile, serverFolder, serverSettings } from './db/local/data-folder.ts'
 export { findPostgres, serverAccount } from './db/local/programs.ts'

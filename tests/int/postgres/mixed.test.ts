@@ -210,6 +210,16 @@ it('keeps the generated values of a domain, and of a column with any name, besid
   expect(await regions.us.sql('select id, g::text from badges')).toEqual(rows)
 })
 
+it('replays a write whose refusal a handler would have caught, or gives its true SQLSTATE', async () => {
+  const handled = (sql: string) => `do $$ begin ${sql}; exception when others then null; end $$`
+  const app = await connect('shop/57')
+  await app.query(`begin; ${PAY}`)
+  expect(await failure(app, handled('insert into ranks values (1, 1)'))).toMatch(/^0A000 meridian: .* at the home$/)
+  await app.query('rollback')
+  for (const sql of ['begin', handled(`insert into audit values ('handled')`), 'commit']) await app.query(sql)
+  expect(await regions.us.sql(`select from audit where what = 'handled'`)).toHaveLength(1)
+})
+
 it('refuses the PREPARE TRANSACTION of an application', async () => {
   const app = await connect('shop/57')
   await app.query(`begin; ${PAY}; insert into audit values ('no')`)

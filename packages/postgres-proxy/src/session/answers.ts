@@ -18,7 +18,7 @@ import { errorOf, errorResponse, SERVER } from '../wire/messages.ts'
 import type { SessionContext } from './context.ts'
 import { countRefusal } from './count-refusal.ts'
 import { detailOf } from './exchange.ts'
-import { fenceRefusal } from './fence-messages.ts'
+import { fenceRefusal, restoreRefusal } from './fence-messages.ts'
 import type { Refusal } from './fence-messages.ts'
 import { checkResponse } from './known-state.ts'
 import { lostId } from './lost-id.ts'
@@ -45,6 +45,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // If another connection has run the client's call of an advisory lock function, its result replaces this message.
   session.locks.substitute(reader)
   const { type } = reader
+  if (type === SERVER.error) restoreRefusal(reader)
   // The detail is the message's command tag, SQLSTATE or transaction status.
   const detail = detailOf(reader)
   if (detail === undefined) return false

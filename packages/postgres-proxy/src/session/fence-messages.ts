@@ -2,8 +2,9 @@
 // not own. The fence puts the tenant into the column or data type field of its error, and the name of a global table (which
 // only one region may write) into the table field. The session uses them to send the transaction to the right database.
 
+import { undisguised } from '@meridian/postgres'
 import type { MessageReader } from '../wire/message-reader.ts'
-import { errorFields } from '../wire/messages.ts'
+import { errorFields, Fields, message, SERVER } from '../wire/messages.ts'
 import { SQLSTATE } from '../wire/sql-error.ts'
 
 /** No error or notice of the fence is longer, bytes. */
@@ -35,4 +36,20 @@ export function fenceRefusal(reader: MessageReader): Refusal | undefined {
     second: fields.get('d') || undefined,
     isGlobal: (fields.get('t') ?? '') !== '',
   }
+}
+
+/**
+ * Gives the database's current message, an ErrorResponse, its true SQLSTATE, if it is a refusal that was raised under another
+ * one to get past the application's exception handlers.
+ */
+export function restoreRefusal(reader: MessageReader): void {
+  const whole = reader.size <= BYTES_MAX ? reader.peek(reader.size) : undefined
+  if (whole === undefined) return
+  // The fields stay bytes, because they are in the client's encoding.
+  const [parsed, fields] = [new Fields(whole), new Map<string, string>()]
+  for (let field = parsed.string(); field !== ''; field = parsed.string()) fields.set(field.charAt(0), field.slice(1))
+  const original = undisguised(fields.get('C') ?? '', fields.get('M') ?? '')
+  if (original === undefined) return
+  fields.set('C', original.code).set('M', original.message)
+  reader.replace(message(SERVER.error, ...fields.entries().map(([letter, text]) => letter + text), ''))
 }

@@ -24,9 +24,9 @@ export const PUBLIC_FUNCTIONS = {
     record_tentative write_whole`,
   /** SECURITY DEFINER functions that change nothing, and return no rows of the application. */
   definerReaders: `await_mixed check_relocated check_visit has_origin_as_agent key_of_any_tenant leads_global_rows local_names
-    mixed_obstacle sources_of`,
-  /** SECURITY DEFINER functions that first check for a real write, a replica session or a signature. */
-  definerWriters: 'note_replica_write submit_mixed tell_change',
+    mixed_obstacle sources_of would_be_caught`,
+  /** SECURITY DEFINER functions that first check for a real write or trigger, a replica session or a signature. */
+  definerWriters: 'check_late note_replica_write submit_mixed tell_change',
   /**
    * SECURITY DEFINER functions that a proxy calls with an application's login. They record or request only what a session
    * through a proxy causes too, such as a confirmation that other regions have applied a commit.

@@ -9,6 +9,7 @@
 import { quoteText } from '../db/quoting.ts'
 import { PLACEHOLDER, reasonDetail } from '../db/refusal-text.ts'
 import type { RefusalText, Values } from '../db/refusal-text.ts'
+import { raiseAsSql } from './uncatchable.ts'
 
 const SPLIT = 'Write the global rows in a transaction of their own, or move the tenant to the home.'
 
@@ -151,31 +152,41 @@ export const STORED_REFUSALS = {
     message: 'meridian: a subscription or a session with a replication origin cannot write to a replicated table',
     hint: 'Write to a local table, and copy the rows from there in a session without a replication origin.',
   },
+
+  'handler-catches-refusal': {
+    code: '0A000',
+    when: 'A write was refused, and a running function could hide that. It names `assert_failure` or `plpgsql_error` in an `EXCEPTION` clause, or catches errors in another language, as with `try` or `eval`. The session ends.',
+    message: 'meridian: a write was refused, and {handler} could catch that error, so the session ends',
+    hint: 'Nothing more has committed. Remove that handler, or name the tenant with meridian.key, so that the transaction begins at its owner.',
+  },
 } as const satisfies Record<string, RefusalText>
 
 type StoredName = keyof typeof STORED_REFUSALS
 
-/**
- * Returns the PL/pgSQL statement that raises a refusal, without its semicolon, so that further options can follow.
- *
- * @param values an SQL expression for each `{placeholder}` of the message and the hint
- */
-export function raiseSql<Name extends StoredName>(
-  name: Name,
-  ...[values]: Values<(typeof STORED_REFUSALS)[Name]>
-): string {
-  const { code, message, hint }: RefusalText = STORED_REFUSALS[name]
-  const given: Readonly<Partial<Record<string, string>>> = values ?? {}
-  const textSql = (text: string): string => {
-    const expressions = [...text.matchAll(PLACEHOLDER)].map(([, key = '']) => given[key])
-    const template = quoteText(text.replaceAll(PLACEHOLDER, '%s'))
-    // A text that is a single placeholder needs no call of `format`.
-    if (template === `'%s'`) return expressions.join()
-    return expressions.length === 0 ? template : `pg_catalog.format(${template}, ${expressions.join(', ')})`
+type Raise = <Name extends StoredName>(name: Name, ...values: Values<(typeof STORED_REFUSALS)[Name]>) => string
+
+/** Returns a {@link raiseSql} with another SQL condition for whether a handler might catch the error (`uncatchable.ts`). */
+export const raiseSqlWith =
+  (isCaught?: string): Raise =>
+  (name, ...[values]) => {
+    const { code, message, hint }: RefusalText = STORED_REFUSALS[name]
+    const given: Readonly<Partial<Record<string, string>>> = values ?? {}
+    const textSql = (text: string): string => {
+      const expressions = [...text.matchAll(PLACEHOLDER)].map(([, key = '']) => given[key])
+      const template = quoteText(text.replaceAll(PLACEHOLDER, '%s'))
+      // A text that is a single placeholder needs no call of `format`.
+      if (template === `'%s'`) return expressions.join()
+      return expressions.length === 0 ? template : `pg_catalog.format(${template}, ${expressions.join(', ')})`
+    }
+    const options = [`detail = '${reasonDetail(name)}'`, ...(hint === undefined ? [] : [`hint = ${textSql(hint)}`])]
+    return [raiseAsSql(`'${code}'`, textSql(message), isCaught), ...options].join(',\n      ')
   }
-  const options = [`message = ${textSql(message)}`, ...(hint === undefined ? [] : [`hint = ${textSql(hint)}`])]
-  return `raise exception using errcode = '${code}', detail = '${reasonDetail(name)}',\n      ${options.join(',\n      ')}`
-}
+
+/**
+ * Returns the PL/pgSQL statement that raises a refusal, without its semicolon, so that further options can follow. Its second
+ * argument has an SQL expression for each `{placeholder}` of the message and the hint.
+ */
+export const raiseSql: Raise = raiseSqlWith()
 
 /**
  * Returns the PL/pgSQL statement that raises a refusal which another process has sent, if that has the name of a reason.
@@ -183,6 +194,6 @@ export function raiseSql<Name extends StoredName>(
  * @param json an SQL expression for an object with `code`, `message`, `hint` and `reason`
  */
 export const raiseNamedSql = (json: string): string => `if ${json} ?& '{reason, hint}' then
-      raise exception using errcode = ${json} ->> 'code', detail = pg_catalog.format('${reasonDetail('%s')}', ${json} ->> 'reason'),
-        message = ${json} ->> 'message', hint = ${json} ->> 'hint';
+      ${raiseAsSql(`${json} ->> 'code'`, `${json} ->> 'message'`)},
+        detail = pg_catalog.format('${reasonDetail('%s')}', ${json} ->> 'reason'), hint = ${json} ->> 'hint';
     end if`

@@ -5,7 +5,7 @@ import { namesIn } from '../stored/privileges.ts'
 
 export const PRIVATE_FUNCTIONS = namesIn(`
   after_hole announce application_path apply_changes apply_news ask_for_parent assert_filters assert_guarded at_burial at_change
-  at_commit_turn at_freeze at_handover at_ids at_mixed at_signal await_deleter await_news await_tables await_vote
+  at_commit_turn at_freeze at_handover at_ids at_late_check at_mixed at_signal await_deleter await_news await_tables await_vote
   awaited awaits_cascade
   bound
   assign_claim can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
@@ -24,7 +24,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   only_agent open_request outdated_claim_copies outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
   raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents retry_duplicate
-  seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
+  schedule_check seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
   table_states take_packet take_pending_claims tell_ids tenant_of_absent_parent tenant_of_parent timeline try_cascade
   unseen update_coverage
@@ -42,7 +42,7 @@ export const PRIVATE_RELATIONS = namesIn(`
   filled_table filter
   has_synchronous hidden
   known_index
-  local_table lost lost_dropped lost_dropped_n_seq lost_n_seq
+  late_check local_table lost lost_dropped lost_dropped_n_seq lost_n_seq
   mark materialized_view migration mixed_count mixed_decision mixed_forgotten mixed_receipt mixed_request
   mixed_secret mixed_since mixed_trip_ms mixed_votes
   named_checks

@@ -2,7 +2,8 @@ import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { ROW_TRIGGERS } from '../../stored/fence/fence-sql.ts'
-import { raiseSql } from '../../stored/refusals.ts'
+import { raiseSqlWith } from '../../stored/refusals.ts'
+import { catchesSql } from '../../stored/uncatchable.ts'
 import { ALLOWS_DDL } from '../../stored/setting-values.ts'
 import { END_BLOCKER_SQL } from '../../stored/sql/blocker-sql.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
@@ -14,6 +15,9 @@ import type { Step } from './steps.ts'
 // `install` creates the guard. It acts only while the database has streams, and `SET meridian.ddl = on` bypasses it.
 // Replicated tables are recognized by the fence: Meridian's triggers that refuse writes to tenants that the database does
 // not own.
+
+/** The guard runs for superusers too, so it calls no function that the agent's role could replace. It knows the handlers of DO blocks. */
+const raiseSql = raiseSqlWith(catchesSql('pg_catalog.current_query()', `'others|feature_not_supported|0A000'`))
 
 /** The name of a row trigger of the fence, as an SQL literal. PostgreSQL clones that trigger to a new partition at once. */
 const FENCE = `'${ROW_TRIGGERS[0]}'`

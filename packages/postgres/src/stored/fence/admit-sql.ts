@@ -1,7 +1,9 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_TENTATIVE } from '../mixed/protocol.ts'
 import { HAS_WRITTEN_GLOBAL_ROWS, SEVERAL_GATES } from '../setting-values.ts'
+import { refuseSql } from '../uncatchable.ts'
 import { GLOBAL_WRITES } from './global-sql.ts'
+import { CHECK_LATE, lateCheckSql } from './late-check-sql.ts'
 import { EARLIEST } from './lease-groups.ts'
 import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
@@ -16,7 +18,7 @@ import { CHECK_ORIGIN, ORIGIN_SQL } from './origin-sql.ts'
 // 1. For each written row, the trigger's WHEN condition calls `admit`, which calls `look_up`. That refuses the write, or admits it: it
 //    takes a shared advisory lock, which a move waits for, and adds an entry (a gate) to the transaction's setting `meridian.gates`.
 // 2. At the commit, the deferred trigger `at_commit` checks that the gates are still valid. One comparison usually proves that
-//    (`IS_CALM`). Otherwise `check_gates` examines each gate.
+//    (`IS_CALM`). Otherwise `check_gates` examines each gate. If the trigger may have fired early, `late-check-sql.ts` repeats it.
 //
 // A shard is a range of tenants, and a row of `meridian.shard`, which the agent (the process that manages the database) maintains:
 //
@@ -63,7 +65,7 @@ const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatab
 /** Refuses a negative tenant with an error that clients do not retry, because no region owns such a tenant. */
 const NEGATIVE = `
       if tenant < 0 then
-        raise exception using errcode = '23514', message = format('meridian: the tenant %s is negative', tenant);
+        ${refuseSql('23514', `format('meridian: the tenant %s is negative', tenant)`)};
       end if;`
 
 /** The COLLATE clause that compares text tenants byte by byte. Empty for other types. */
@@ -72,6 +74,19 @@ export const exactly = (type: KeyType): string => (type === 'text' ? ' collate "
 /** SQL for the tag of a tenant: the text with which its entry in `meridian.gates` ends, such as `/42;`. */
 export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
   `concat('/', ${type === 'text' ? `encode(convert_to(${tenant}, 'UTF8'), 'hex')` : tenant}, ';')`
+
+/** PL/pgSQL for the checks at a commit. That of a visit to the home runs only if the SQL condition `isGlobal` holds. */
+const commitChecksSql = (isGlobal: string): string => `${CHECK_ORIGIN}
+  -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
+  if ${HAS_WRITTEN_GLOBAL_ROWS} and held like ${SEVERAL_GATES} and (${IS_TENTATIVE}) is not true then
+    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
+      coalesce(current_setting('meridian.cascaded', true), ''));
+  end if;
+  if ${isGlobal} and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
+  if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
+  if ${IS_CALM} then return null; end if;
+  if held <> '' then perform meridian.check_gates(); end if;
+  return null;`
 
 /**
  * The functions that read `meridian.shard`: `look_up` for a write, and `check_gates` and `at_global_commit` for the commit.
@@ -249,18 +264,10 @@ declare
   held text collate "C" := current_setting('meridian.gates', true);
 begin
   ${NOTE_ROW}
-  ${CHECK_ORIGIN}
-  -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
-  if ${HAS_WRITTEN_GLOBAL_ROWS} and held like ${SEVERAL_GATES} and (${IS_TENTATIVE}) is not true then
-    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
-      coalesce(current_setting('meridian.cascaded', true), ''));
-  end if;
-  if current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
-  if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
-  if ${IS_CALM} then return null; end if;
-  if held <> '' then perform meridian.check_gates(); end if;
-  return null;
-end $$;`
+  ${CHECK_LATE}
+  ${commitChecksSql('true')}
+end $$;
+${lateCheckSql(commitChecksSql(HAS_WRITTEN_GLOBAL_ROWS))}`
 
 /**
  * The signatures of the functions that do the same as `meridian.admit`. `compile.ts` gives them all the same generated body.
@@ -309,6 +316,7 @@ declare
 begin
   ${CHECK_ORIGIN}
   if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
+  ${CHECK_LATE}
   if ${IS_CALM} then return null; end if;
   ${NOTE_ROW}
   perform meridian.check_gates();

@@ -3,10 +3,11 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
-import { raiseSql } from '../refusals.ts'
+import { raiseSql, raiseSqlWith } from '../refusals.ts'
 import { SHARD_COVERAGE_SQL } from '../sql/coverage-sql.ts'
 import { KIND_SQL } from '../sql/kind-sql.ts'
 import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
+import { refuseSql, uncatchableSql } from '../uncatchable.ts'
 import { admitCopiesSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
 import { FORCED_SQL, hintSql } from './forced-sql.ts'
@@ -140,10 +141,11 @@ create or replace function meridian.now_ms() returns bigint language sql volatil
 
 create or replace function meridian.lease_end(lease integer) returns bigint language sql volatile
   return (${endsSql(`array[pg_sequence_last_value(textcat('meridian.lease_', lease::text)::regclass)]`)})[1];
+${uncatchableSql(raiseSqlWith('false')('handler-catches-refusal', { handler: 'handler.name' }))}
 
 create or replace function meridian.refuse(code text, detail text) returns void language plpgsql as $$
 begin
-  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail,
+  ${refuseSql('40001', `'meridian: ' || code`)}, detail = detail,
     hint = ${hintSql('code')};
 end $$;
 ${lookUpSql(type)}
@@ -184,6 +186,7 @@ export const openFenceSql = (type: KeyType): string => `
 select pg_advisory_xact_lock(${CHANGE_LOCK});
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;${admitCopiesSql(type)}
 create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;
+create or replace function meridian.at_late_check() returns trigger language plpgsql as $$ begin return null; end $$;
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 
 /** The row triggers of a sharded table, which PostgreSQL copies to its partitions. `TENANT_TRIGGERS` check a change of tenant. */

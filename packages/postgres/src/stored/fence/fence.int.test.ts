@@ -274,10 +274,17 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
   it('waits at the end of the leases for a transaction that has passed its last check', async () => {
     const { database, agent, app } = await fenced()
     await openShard(agent, LOW, HOUR)
-    await app.query('begin; set constraints all immediate; insert into notes values (1)')
+    // By its name, this trigger fires after that of the fence.
+    const blocker = await database.session('postgres')
+    await blocker.query(`select pg_advisory_lock(1);
+      create function stall() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(1); return null; end';
+      create constraint trigger stall after insert on notes initially deferred for each row execute function stall()`)
+    const committed = write(app, 1)
+    await waitFor('the commit stalls', () => value<boolean>(blocker, 'select true from pg_locks where not granted'))
     const ended = endLeases(agent, { graceMs: 60_000 })
     await waits(database, ended)
-    await app.query('commit')
+    await blocker.query('select pg_advisory_unlock(1)')
+    expect(await committed).toBe('ok')
     await ended
     expect(await write(app, 2)).toBe('NO_REGION_LEASE')
     await renewLease(agent, [LOW.id], HOUR)

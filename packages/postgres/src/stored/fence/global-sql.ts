@@ -4,6 +4,7 @@ import { quoteText } from '../../db/quoting.ts'
 import { MIXED_ADMISSION_SQL } from '../mixed/admission-sql.ts'
 import { IS_TENTATIVE, MIXED, TENTATIVE } from '../mixed/protocol.ts'
 import { raiseSql } from '../refusals.ts'
+import { refuseSql } from '../uncatchable.ts'
 import { hintSql } from './forced-sql.ts'
 import { IS_APPLICATION_LOCK } from './locks.ts'
 import { IS_NOTING } from './migrating.ts'
@@ -102,7 +103,7 @@ create unlogged table if not exists meridian.mixed_since (single boolean primary
 -- Refuses a write that the home will take in a moment. A proxy holds the transaction, and replays it.
 create or replace function meridian.refuse_for_now(code text, detail text) returns void language plpgsql as $$
 begin
-  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail, schema = '${MIXED.homeIsMoving}',
+  ${refuseSql('40001', `'meridian: ' || code`)}, detail = detail, schema = '${MIXED.homeIsMoving}',
     hint = 'Run the transaction again. If that fails too, see: meridian status';
 end $$;
 
@@ -137,24 +138,24 @@ begin
     end if;
   end if;
   if replay is not null then
-    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
+    ${refuseSql('40001', `'meridian: NOT_LEADER'`)}, column = tenant, constraint = replay, detail = detail,
       hint = ${hintSql('code')};
   elsif has_written and code = 'NOT_LEADER' and relation <> '' then
     ${raiseSql('cannot-be-mixed', { table: 'relation', remedy: `concat(meridian.transaction_obstacle() || ' Or: ', '${SPLIT}', deleting)` })}, table = relation;
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then
     ${raiseSql('tenant-write-at-home')};
   elsif has_written and code = 'NOT_LEADER' then
-    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
+    ${refuseSql('40001', `'meridian: NOT_LEADER'`)}, detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
         || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then
-    raise exception using errcode = '40001', message = 'meridian: NOT_HOME', column = tenant, table = relation,
+    ${refuseSql('40001', `'meridian: NOT_HOME'`)}, column = tenant, table = relation,
       detail = format('Only the home writes the global rows of %s.', relation),
       hint = format('Run the transaction again. If the proxy cannot lead it to the home, begin it with: SET LOCAL meridian.key = %L', tenant);
   end if;
-  raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
+  ${refuseSql('40001', `'meridian: ' || code`)}, column = tenant, table = relation, detail = detail,
     hint = ${hintSql('code')};
 end $$;
 

@@ -1,5 +1,6 @@
 import { NO_TENANT } from '../../db/keys.ts'
 import { raiseNamedSql, raiseSql } from '../refusals.ts'
+import { raiseAsSql, refuseSql } from '../uncatchable.ts'
 import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 import { ticketLock } from './mailbox-sql.ts'
 
@@ -122,8 +123,7 @@ begin
   select jsonb_object_agg(relation, its_keys) into keys from (
     select relation, jsonb_agg(key) as its_keys from jsonb_to_recordset(graves) g (relation text, key jsonb) group by 1) tables;
   if octet_length(keys) > ${KEYS_BYTES_MAX} then
-    raise exception using errcode = '54000', hint = 'Delete fewer rows in each transaction.',
-      message = 'meridian: this transaction deletes more than ${KEYS_BYTES_MAX / 1024 ** 2} MiB of keys that other regions have to check';
+    ${refuseSql('54000', `'meridian: this transaction deletes more than ${KEYS_BYTES_MAX / 1024 ** 2} MiB of keys that other regions have to check'`)}, hint = 'Delete fewer rows in each transaction.';
   end if;
   ticket := nextval('meridian.check_tickets');
   perform pg_advisory_xact_lock(${ticketLock('ticket')});
@@ -137,10 +137,10 @@ begin
     answer := convert_from(received, 'UTF8')::jsonb;
   end if;
   if answer is null then
-    raise exception using errcode = '57P03', hint = 'Nothing has committed. See: meridian status',
-      message = 'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows';
+    ${refuseSql('57P03', `'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows'`)}, hint = 'Nothing has committed. See: meridian status';
   elsif answer ? 'code' then
     ${raiseNamedSql('answer')};
+    if answer ->> 'code' in ('40001', '57P03') then ${raiseAsSql(`answer ->> 'code'`, `answer ->> 'message'`)}, hint = answer ->> 'hint'; end if;
     raise exception using errcode = answer ->> 'code', message = answer ->> 'message', hint = answer ->> 'hint',
       schema = concat(answer ->> 'schema'), table = concat(answer ->> 'table'), constraint = concat(answer ->> 'constraint');
   end if;

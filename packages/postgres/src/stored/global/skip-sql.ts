@@ -2,6 +2,7 @@ import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { exactly } from '../fence/admit-sql.ts'
+import { refuseSql } from '../uncatchable.ts'
 
 // A database holds both its own tenants and replicas of tenants that other regions own. The fence, Meridian's write check,
 // fails a statement that touches a replica, such as a DELETE of all expired rows. With these functions, a BEFORE trigger
@@ -38,7 +39,7 @@ begin
     -- A transaction that may delete one global row may write the others too, if only tentatively.
     return pg_trigger_depth() = split_part(wanted, ' ', 2)::integer and tenant is not null and not meridian.owns(tenant);
   elsif wanted not in ('all', 'unfenced') then
-    raise exception using errcode = '22023', message = format('meridian: meridian.rows cannot be %L', wanted),
+    ${refuseSql('22023', `format('meridian: meridian.rows cannot be %L', wanted)`)},
       hint = 'Set it to ''owned'' or ''all''.';
   end if;
   return false;

@@ -2,6 +2,7 @@ import { NO_TENANT } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
 import { FIXED_SETTINGS, IS_TENTATIVE, RELATION_OF_CHANGE } from '../mixed/protocol.ts'
+import { refuseSql } from '../uncatchable.ts'
 import { isEnforcedSql } from './key-sql.ts'
 import { ticketLock } from './mailbox-sql.ts'
 
@@ -112,9 +113,11 @@ begin
     answer := convert_from(received, 'UTF8')::jsonb;
   end if;
   if answer is null or answer ? 'reason' then
-    raise exception using errcode = '57P03', constraint = key_name, hint = 'Run the transaction again later. See: meridian status',
-      message = format('meridian: the row to which %s refers by %I may be in another region, but %s', root, key_name,
-        coalesce(answer ->> 'reason', 'the agent of this database has not looked for it in time'));
+    ${refuseSql(
+      '57P03',
+      `format('meridian: the row to which %s refers by %I may be in another region, but %s', root, key_name,
+        coalesce(answer ->> 'reason', 'the agent of this database has not looked for it in time'))`,
+    )}, constraint = key_name, hint = 'Run the transaction again later. See: meridian status';
   end if;
   return answer ->> 'tenant';
 end $$;

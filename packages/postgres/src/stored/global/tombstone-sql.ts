@@ -2,6 +2,7 @@ import { NO_TENANT } from '../../db/keys.ts'
 import { raiseSql } from '../refusals.ts'
 import { HAS_GATE, RUNS_IN_EVERY_DATABASE } from '../setting-values.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
+import { refuseSql } from '../uncatchable.ts'
 import { hasPeriodSql, keyJsonSql } from './key-sql.ts'
 
 // Keeps foreign keys to global rows valid across regions. Global rows belong to no tenant, and only the home region writes
@@ -118,7 +119,7 @@ begin
   if graves is null then return null; end if;
   if has_period then perform meridian.guard_period(tg_relid, old, old, true); end if;
   if not exists (select from meridian.listed_table where relation = 'meridian.tombstone'::regclass) then
-    raise exception using errcode = '55000', message = 'meridian: this database had no global rows when it was installed',
+    ${refuseSql('55000', `'meridian: this database had no global rows when it was installed'`)},
       hint = 'Run meridian postgres install again.';
   end if;
   insert into meridian.tombstone select * from jsonb_populate_recordset(null::meridian.tombstone, graves) on conflict do nothing;
@@ -218,8 +219,7 @@ begin
         delete from meridian.tombstone where relation = r.relation and key = r.key;
         continue;
       end if;
-      raise exception using errcode = '55000', schema = tg_table_schema, table = tg_table_name,
-        message = format('meridian: a row of %s with this key was deleted, and its cascade has not ended in all regions', r.relation),
+      ${refuseSql('55000', `format('meridian: a row of %s with this key was deleted, and its cascade has not ended in all regions', r.relation)`)}, schema = tg_table_schema, table = tg_table_name,
         hint = 'Use another key, or try again later. If it lasts, see meridian status.';
     end if;
     -- A tombstone that the snapshot hides fails this with 40001.

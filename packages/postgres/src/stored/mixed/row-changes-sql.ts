@@ -1,5 +1,6 @@
 import { raiseSql } from '../refusals.ts'
 import { WITHDRAWN } from '../setting-values.ts'
+import { refuseSql } from '../uncatchable.ts'
 import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
 
 // Records the changes that a mixed transaction makes to global rows, and applies them. Global rows, such as users, belong to no tenant.
@@ -134,8 +135,7 @@ end $$;
 -- Fails a mixed transaction in a way that asks the application to repeat it.
 create or replace function meridian.raise_conflict(what text) returns void language plpgsql as $$
 begin
-  raise exception using errcode = '40001', hint = 'Run the transaction again.',
-    message = format('meridian: another transaction has changed %s in the meantime', what);
+  ${refuseSql('40001', `format('meridian: another transaction has changed %s in the meantime', what)`)}, hint = 'Run the transaction again.';
 end $$;
 
 -- Applies changes without firing ordinary triggers, whose effects are among the changes. Each old row must be there unchanged.

@@ -1,5 +1,6 @@
 import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
+import { refuseSql } from '../uncatchable.ts'
 import { childCompileSql, COMPILED_MARK, FOLLOW_OPTIONS } from './child-compile-sql.ts'
 import { hasSeveralParentsSql, recordedColumn } from './kind-sql.ts'
 
@@ -181,8 +182,7 @@ begin
     elsif tg_op = 'UPDATE' then
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = rival,
-      message = format('meridian: the parents of a row of %I belong to different tenants', tg_table_name),
+    ${refuseSql('23503', `format('meridian: the parents of a row of %I belong to different tenants', tg_table_name)`)}, schema = tg_table_schema, table = tg_table_name, constraint = rival,
       detail = format('They are those of %I and %I.', key, rival),
       hint = 'Refer to parents of one tenant, or change the tenants of all of them in one transaction.';
   end if;
@@ -199,8 +199,7 @@ begin
       perform set_config('meridian.parent_due', 'on', true);
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = key,
-      message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
+    ${refuseSql('23503', `format('meridian: a row of %I and its parent belong to different tenants', tg_table_name)`)}, schema = tg_table_schema, table = tg_table_name, constraint = key,
       hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
         when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
         else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;

@@ -1,3 +1,4 @@
+import { refuseSql } from '../uncatchable.ts'
 import { MIGRATION_SQL } from './migration-sql.ts'
 
 // Records how far a rollout of the application's schema has come in this database, so that its agent can resume or undo it.
@@ -55,7 +56,7 @@ create unlogged sequence if not exists meridian.willing_until minvalue 0;
 -- The trigger function that refuses a write to a hidden column or table.
 create or replace function meridian.too_early() returns trigger language plpgsql as $$
 begin
-  raise exception using errcode = '40001', message = 'meridian: SCHEMA_NOT_ACTIVE',
+  ${refuseSql('40001', `'meridian: SCHEMA_NOT_ACTIVE'`)},
     detail = format('%s of %I belongs to a schema version that is not active yet.', tg_argv[0], tg_table_name),
     hint = 'Wait for the version. See: meridian schema status';
 end $$;
