@@ -31,8 +31,9 @@ begin
   if cardinality(owned) = 1 then
     -- If this database has lost that tenant too, it knows nothing about the owners, and admit raises the right error.
     perform meridian.admit(owned[1]);
-    raise exception using errcode = '0A000', detail = 'Reason: tenant-change.',
-      message = pg_catalog.format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root, coalesce('tenant ' || was, 'the global rows'), coalesce('tenant ' || becomes, 'the global rows')),
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root, coalesce('tenant ' || was, 'the global rows'), coalesce('tenant ' || becomes, 'the global rows')), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: tenant-change.',
       hint = pg_catalog.format('%s Or insert a new row and delete the old one, in two transactions.', case when was is null or becomes is null then 'Move the tenant to the home.' else 'Move both tenants to one region.' end), table = root::text;
   end if;
   foreach tenant in array array[becomes, was] loop
@@ -40,8 +41,9 @@ begin
   end loop;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
   if reference is not null and not meridian.holds_all(part) then
-    raise exception using errcode = '0A000', detail = 'Reason: global-row-to-tenant.',
-      message = pg_catalog.format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %s', root, quote_ident(reference)),
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %s', root, quote_ident(reference)), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: global-row-to-tenant.',
       hint = 'Insert a new row, and delete the old one.', table = root::text, constraint = reference;
   end if;
   insert into meridian.tenant_change values (pg_current_xact_id(), meridian.now_ms(), root, tags);
@@ -79,8 +81,9 @@ begin
   end if;
   if current_setting('meridian.tentative', true) <> '' then obstacle := meridian.mixed_obstacle(relation); end if;
   if obstacle is not null then
-    raise exception using errcode = '0A000', detail = 'Reason: cannot-be-mixed.',
-      message = pg_catalog.format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: cannot-be-mixed.',
       hint = obstacle || ' Or: Write them in two transactions, or move the tenant to the home.', table = relation::text;
   end if;
   if not is_first then return false; end if;
@@ -318,9 +321,9 @@ begin
     answer := convert_from(received, 'UTF8')::jsonb;
   end if;
   if answer is null or answer ? 'reason' then
-    raise exception using errcode = '57P03', constraint = key_name, hint = 'Run the transaction again later. See: meridian status',
-      message = format('meridian: the row to which %s refers by %I may be in another region, but %s', root, key_name,
-        coalesce(answer ->> 'reason', 'the agent of this database has not looked for it in time'));
+    raise exception using errcode = case when meridian.would_be_caught('57P03') then 'P0004' else '57P03' end,
+      message = pg_catalog.concat(format('meridian: the row to which %s refers by %I may be in another region, but %s', root, key_name,
+        coalesce(answer ->> 'reason', 'the agent of this database has not looked for it in time')), case when meridian.would_be_caught('57P03') then pg_catalog.format(' (SQLSTATE %s)', '57P03') end), constraint = key_name, hint = 'Run the transaction again later. See: meridian status';
   end if;
   return answer ->> 'tenant';
 end $$;
@@ -472,6 +475,14 @@ begin
     end if;
   end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
+  if current_query() <> all('{COMMIT,commit,COMMIT;,commit;,END,END;}'::text[]) then
+    declare callers text; begin
+      get diagnostics callers = pg_context;
+      if statement_timestamp() <> transaction_timestamp() or strpos(rtrim(current_query(), E'; \n'), ';') + strpos(callers, E'\n') > 0 then
+        perform meridian.check_late();
+      end if;
+    end;
+  end if;
   if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
   if current_setting('meridian.migrating', true) = 'on' then
     perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
@@ -532,6 +543,14 @@ begin
     perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
     return null;
   end if;
+  if current_query() <> all('{COMMIT,commit,COMMIT;,commit;,END,END;}'::text[]) then
+    declare callers text; begin
+      get diagnostics callers = pg_context;
+      if statement_timestamp() <> transaction_timestamp() or strpos(rtrim(current_query(), E'; \n'), ';') + strpos(callers, E'\n') > 0 then
+        perform meridian.check_late();
+      end if;
+    end;
+  end if;
   if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute') then
     if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then
       if pg_replication_origin_session_is_setup() then perform meridian.refuse_origin(); end if;
@@ -543,7 +562,7 @@ begin
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
       coalesce(current_setting('meridian.cascaded', true), ''));
   end if;
-  if current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
+  if true and current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
   if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
   if held <> '' then perform meridian.check_gates(); end if;
@@ -565,6 +584,35 @@ begin
   insert into meridian.drawn select document ->> 'source', (new.news ->> 'n')::bigint, (new.news ->> 'freezes')::integer, new.news -> 'ids'
     from meridian.stream where name = meridian.own_stream() and document ->> 'kind' = 'steady' and new.news -> 'ids' <> 'null'
     on conflict (source) do update set (n, freezes, ids) = (excluded.n, excluded.freezes, excluded.ids);
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.at_late_check() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  held text collate "C" := current_setting('meridian.gates', true);
+begin
+  if new.depth is distinct from pg_trigger_depth() then
+    perform meridian.schedule_check(case when new.depth is null then pg_trigger_depth() end);
+    return null;
+  end if;
+  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute') then
+    if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then
+      if pg_replication_origin_session_is_setup() then perform meridian.refuse_origin(); end if;
+    elsif meridian.has_origin_as_agent() then perform meridian.refuse_origin();
+    end if;
+  end if;
+  -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
+  if current_setting('meridian.globals', true) <> '' and held like '%; %' and (current_setting('meridian.tentative', true) <> '') is not true then
+    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
+      coalesce(current_setting('meridian.cascaded', true), ''));
+  end if;
+  if current_setting('meridian.globals', true) <> '' and current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
+  if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
+  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
+  if held <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
 
@@ -874,15 +922,17 @@ begin
   if refusal ->> 'code' = '23505' then perform meridian.retry_duplicate(); end if;
   if refusal is not null then
     if refusal ?& '{reason, hint}' then
-      raise exception using errcode = refusal ->> 'code', detail = pg_catalog.format('Reason: %s.', refusal ->> 'reason'),
-        message = refusal ->> 'message', hint = refusal ->> 'hint';
+      raise exception using errcode = case when meridian.would_be_caught(refusal ->> 'code') then 'P0004' else refusal ->> 'code' end,
+      message = pg_catalog.concat(refusal ->> 'message', case when meridian.would_be_caught(refusal ->> 'code') then pg_catalog.format(' (SQLSTATE %s)', refusal ->> 'code') end),
+        detail = pg_catalog.format('Reason: %s.', refusal ->> 'reason'), hint = refusal ->> 'hint';
     end if;
     raise exception using errcode = refusal ->> 'code', message = refusal ->> 'message', schema = concat(refusal ->> 'schema'),
       hint = coalesce(refusal ->> 'hint', 'The home has refused the global rows of this transaction.'),
       table = concat(refusal ->> 'table'), constraint = concat(refusal ->> 'constraint');
   elsif vote = 'no' then
-    raise exception using errcode = '0A000', detail = 'Reason: home-refused-mixed.',
-      message = 'meridian: the home has refused the global rows of this transaction',
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat('meridian: the home has refused the global rows of this transaction', case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: home-refused-mixed.',
       hint = 'Run it under READ COMMITTED to see the reason.';
   elsif vote = 'retry' then
     perform meridian.raise_conflict('global rows');
@@ -950,7 +1000,8 @@ begin
   if graves is null then return null; end if;
   if has_period then perform meridian.guard_period(tg_relid, old, old, true); end if;
   if not exists (select from meridian.listed_table where relation = 'meridian.tombstone'::regclass) then
-    raise exception using errcode = '55000', message = 'meridian: this database had no global rows when it was installed',
+    raise exception using errcode = case when meridian.would_be_caught('55000') then 'P0004' else '55000' end,
+      message = pg_catalog.concat('meridian: this database had no global rows when it was installed', case when meridian.would_be_caught('55000') then pg_catalog.format(' (SQLSTATE %s)', '55000') end),
       hint = 'Run meridian postgres install again.';
   end if;
   insert into meridian.tombstone select * from jsonb_populate_recordset(null::meridian.tombstone, graves) on conflict do nothing;
@@ -1036,6 +1087,7 @@ begin
   return hash_array_extended(array(select xmin from pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'
           union all select xmin from pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)
           union all select xmin from pg_trigger where not tgisinternal
+          union all select xmin from pg_index where current_setting('server_version_num')::integer <@ any('{"[160000,160016)","[170000,170012)","[180000,180007)"}'::int4range[]) and indrelid in (select oid from pg_class where oid > 16383 and relpersistence = 'p')
           union all select xmin from pg_inherits
           union all select xmin from pg_enum
           union all select xmin from pg_publication
@@ -1074,6 +1126,12 @@ begin
   end if;
   if old -> 'columns' <> new -> 'columns' then return format('the columns of %s were changed', title); end if;
   if not new -> 'labels' @> (old -> 'labels') then return format('a label of an enum in %s was renamed', title); end if;
+  -- A build or a drop may have begun and ended between two checks. It matters if the former index is gone, or the new one is no key.
+  if jsonb_typeof(old -> 'indexes') = 'object' and exists (select from jsonb_each_text(old -> 'indexes') was, cast(new -> 'indexes' ->> key as oid) now
+      where now <> value::oid and (value <> '0' and not exists (select from pg_index where indexrelid = value::oid)
+        or exists (select from pg_index where indexrelid = now and not indisprimary and not indisreplident))) then
+    return format('the index by which replication finds the rows of %s was replaced, and this version of PostgreSQL may have skipped changes meanwhile', title);
+  end if;
   for part in select key::oid::regclass as name, was.value as was, now.value as now, (select reltuples from pg_class where oid = key::oid)
       from jsonb_each(old -> 'parts') was full join jsonb_each(new -> 'parts') now using (key) where was.value is distinct from now.value loop
     if part.now is null then return format('the table %s lost a partition, or got one with rows', title); end if;
@@ -1114,8 +1172,8 @@ begin
   select jsonb_object_agg(relation, its_keys) into keys from (
     select relation, jsonb_agg(key) as its_keys from jsonb_to_recordset(graves) g (relation text, key jsonb) group by 1) tables;
   if octet_length(keys) > 4194304 then
-    raise exception using errcode = '54000', hint = 'Delete fewer rows in each transaction.',
-      message = 'meridian: this transaction deletes more than 4 MiB of keys that other regions have to check';
+    raise exception using errcode = case when meridian.would_be_caught('54000') then 'P0004' else '54000' end,
+      message = pg_catalog.concat('meridian: this transaction deletes more than 4 MiB of keys that other regions have to check', case when meridian.would_be_caught('54000') then pg_catalog.format(' (SQLSTATE %s)', '54000') end), hint = 'Delete fewer rows in each transaction.';
   end if;
   ticket := nextval('meridian.check_tickets');
   perform pg_advisory_xact_lock(1296388721, ticket);
@@ -1129,13 +1187,16 @@ begin
     answer := convert_from(received, 'UTF8')::jsonb;
   end if;
   if answer is null then
-    raise exception using errcode = '57P03', hint = 'Nothing has committed. See: meridian status',
-      message = 'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows';
+    raise exception using errcode = case when meridian.would_be_caught('57P03') then 'P0004' else '57P03' end,
+      message = pg_catalog.concat('meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows', case when meridian.would_be_caught('57P03') then pg_catalog.format(' (SQLSTATE %s)', '57P03') end), hint = 'Nothing has committed. See: meridian status';
   elsif answer ? 'code' then
     if answer ?& '{reason, hint}' then
-      raise exception using errcode = answer ->> 'code', detail = pg_catalog.format('Reason: %s.', answer ->> 'reason'),
-        message = answer ->> 'message', hint = answer ->> 'hint';
+      raise exception using errcode = case when meridian.would_be_caught(answer ->> 'code') then 'P0004' else answer ->> 'code' end,
+      message = pg_catalog.concat(answer ->> 'message', case when meridian.would_be_caught(answer ->> 'code') then pg_catalog.format(' (SQLSTATE %s)', answer ->> 'code') end),
+        detail = pg_catalog.format('Reason: %s.', answer ->> 'reason'), hint = answer ->> 'hint';
     end if;
+    if answer ->> 'code' in ('40001', '57P03') then raise exception using errcode = case when meridian.would_be_caught(answer ->> 'code') then 'P0004' else answer ->> 'code' end,
+      message = pg_catalog.concat(answer ->> 'message', case when meridian.would_be_caught(answer ->> 'code') then pg_catalog.format(' (SQLSTATE %s)', answer ->> 'code') end), hint = answer ->> 'hint'; end if;
     raise exception using errcode = answer ->> 'code', message = answer ->> 'message', hint = answer ->> 'hint',
       schema = concat(answer ->> 'schema'), table = concat(answer ->> 'table'), constraint = concat(answer ->> 'constraint');
   end if;
@@ -1193,6 +1254,16 @@ begin
   end loop;
 end $$;
 
+CREATE FUNCTION meridian.check_late() RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+begin
+  if pg_trigger_depth() = 0 or current_setting('meridian.migrating', true) = 'on'
+    or current_query() ~* '^[[:space:]]*(commit|end|prepare[[:space:]]+transaction)[[:>:]][^;]*;?[[:space:]]*$' then return; end if;
+  perform meridian.schedule_check(null);
+end $_$;
+
 CREATE FUNCTION meridian.check_relocated() RETURNS void
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1211,8 +1282,9 @@ begin
     from pg_locks l left join meridian.local_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
     where pid = pg_backend_pid();
   if why is null then return; end if;
-  raise exception using errcode = '0A000', detail = 'Reason: regional-use-elsewhere.',
-      message = pg_catalog.format('meridian: this transaction has to run in another region, and %s', why),
+  raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: this transaction has to run in another region, and %s', why), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: regional-use-elsewhere.',
       hint = 'Do that in a transaction of its own.';
 end $$;
 
@@ -1244,8 +1316,9 @@ begin
     from pg_locks l left join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation) and tenant_column <> ''
     where pid = pg_backend_pid();
   if why is null then return; end if;
-  raise exception using errcode = '0A000', detail = 'Reason: tenant-use-at-home.',
-      message = pg_catalog.format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why),
+  raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: tenant-use-at-home.',
       hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.', table = current_setting('meridian.global');
 end $$;
 
@@ -1487,8 +1560,9 @@ begin
   if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
   if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
-    raise exception using errcode = '0A000', detail = 'Reason: prepare-mixed.',
-      message = 'meridian: a transaction that writes global rows or claimed unique values outside the home cannot be prepared',
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat('meridian: a transaction that writes global rows or claimed unique values outside the home cannot be prepared', case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: prepare-mixed.',
       hint = 'End it with COMMIT, or move the tenant to the home.';
   end if;
   if tenant is null then
@@ -1501,15 +1575,17 @@ begin
     'changes', changes || claims, 'referenced', meridian.global_parents(changes), 'nonce', gen_random_uuid())::text, 'UTF8');
   id := encode(substr(sha256(body), 1, 16), 'hex')::uuid;
   if length(body) > 4194304 then
-    raise exception using errcode = '0A000', detail = 'Reason: mixed-too-large.',
-      message = pg_catalog.format('meridian: this transaction writes more than %s MiB of global rows outside the home', 4),
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: this transaction writes more than %s MiB of global rows outside the home', 4), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: mixed-too-large.',
       hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.';
   end if;
   begin
     if changes <> '[]' then perform meridian.apply_changes(changes, true); end if;
   exception when unique_violation or exclusion_violation or generated_always then
-    raise exception using errcode = '0A000', detail = 'Reason: mixed-swaps-values.',
-      message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home',
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat('meridian: this transaction swaps unique values or renews an identity column of global rows outside the home', case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: mixed-swaps-values.',
       hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.';
   end;
   insert into meridian.mixed_decision values (id, tenant);
@@ -2031,8 +2107,8 @@ begin
     elsif tg_op = 'UPDATE' then
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = rival,
-      message = format('meridian: the parents of a row of %I belong to different tenants', tg_table_name),
+    raise exception using errcode = case when meridian.would_be_caught('23503') then 'P0004' else '23503' end,
+      message = pg_catalog.concat(format('meridian: the parents of a row of %I belong to different tenants', tg_table_name), case when meridian.would_be_caught('23503') then pg_catalog.format(' (SQLSTATE %s)', '23503') end), schema = tg_table_schema, table = tg_table_name, constraint = rival,
       detail = format('They are those of %I and %I.', key, rival),
       hint = 'Refer to parents of one tenant, or change the tenants of all of them in one transaction.';
   end if;
@@ -2050,8 +2126,8 @@ begin
       perform set_config('meridian.parent_due', 'on', true);
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = key,
-      message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
+    raise exception using errcode = case when meridian.would_be_caught('23503') then 'P0004' else '23503' end,
+      message = pg_catalog.concat(format('meridian: a row of %I and its parent belong to different tenants', tg_table_name), case when meridian.would_be_caught('23503') then pg_catalog.format(' (SQLSTATE %s)', '23503') end), schema = tg_table_schema, table = tg_table_name, constraint = key,
       hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
         when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
         else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
@@ -2168,8 +2244,8 @@ begin
     elsif tg_op = 'UPDATE' then
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = rival,
-      message = format('meridian: the parents of a row of %I belong to different tenants', tg_table_name),
+    raise exception using errcode = case when meridian.would_be_caught('23503') then 'P0004' else '23503' end,
+      message = pg_catalog.concat(format('meridian: the parents of a row of %I belong to different tenants', tg_table_name), case when meridian.would_be_caught('23503') then pg_catalog.format(' (SQLSTATE %s)', '23503') end), schema = tg_table_schema, table = tg_table_name, constraint = rival,
       detail = format('They are those of %I and %I.', key, rival),
       hint = 'Refer to parents of one tenant, or change the tenants of all of them in one transaction.';
   end if;
@@ -2187,8 +2263,8 @@ begin
       perform set_config('meridian.parent_due', 'on', true);
       return new;
     end if;
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = key,
-      message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
+    raise exception using errcode = case when meridian.would_be_caught('23503') then 'P0004' else '23503' end,
+      message = pg_catalog.concat(format('meridian: a row of %I and its parent belong to different tenants', tg_table_name), case when meridian.would_be_caught('23503') then pg_catalog.format(' (SQLSTATE %s)', '23503') end), schema = tg_table_schema, table = tg_table_name, constraint = key,
       hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
         when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
         else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
@@ -2241,8 +2317,9 @@ CREATE FUNCTION meridian.forbid() RETURNS trigger
     AS $$
 begin
   if current_setting('meridian.migrating', true) = 'on' then return null; end if;
-  raise exception using errcode = '0A000', detail = 'Reason: truncate.',
-      message = pg_catalog.format('meridian: %s is not allowed on the sharded table %s', tg_argv[0], quote_ident(tg_table_name)),
+  raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: %s is not allowed on the sharded table %s', tg_argv[0], quote_ident(tg_table_name)), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: truncate.',
       hint = tg_argv[1];
 end $$;
 
@@ -2322,8 +2399,9 @@ begin
   for r in select * from meridian.referable_keys(tg_relid, old_image) except select * from meridian.referable_keys(tg_relid, new_image) loop
     if r.action <> 'p' then
       continue when meridian.holds_all(tg_relid);
-      raise exception using errcode = '0A000', detail = 'Reason: global-key-change.',
-      message = pg_catalog.format('meridian: a key of the global rows of %s cannot change, because tenants of other regions can refer to it', quote_ident(tg_table_name)),
+      raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a key of the global rows of %s cannot change, because tenants of other regions can refer to it', quote_ident(tg_table_name)), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: global-key-change.',
       hint = 'Insert a new row, let the tenants refer to that, and delete the old one.', schema = tg_table_schema, table = tg_table_name;
     end if;
     perform meridian.guard_period(tg_relid, old, new, false);
@@ -2338,8 +2416,8 @@ begin
         delete from meridian.tombstone where relation = r.relation and key = r.key;
         continue;
       end if;
-      raise exception using errcode = '55000', schema = tg_table_schema, table = tg_table_name,
-        message = format('meridian: a row of %s with this key was deleted, and its cascade has not ended in all regions', r.relation),
+      raise exception using errcode = case when meridian.would_be_caught('55000') then 'P0004' else '55000' end,
+      message = pg_catalog.concat(format('meridian: a row of %s with this key was deleted, and its cascade has not ended in all regions', r.relation), case when meridian.would_be_caught('55000') then pg_catalog.format(' (SQLSTATE %s)', '55000') end), schema = tg_table_schema, table = tg_table_name,
         hint = 'Use another key, or try again later. If it lasts, see meridian status.';
     end if;
     -- A tombstone that the snapshot hides fails this with 40001.
@@ -2368,8 +2446,9 @@ begin
         and exists (select from pg_index where indexrelid = c.conindid and indisexclusion) and exists (select from pg_trigger where tgconstraint = c.oid) and not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '') group by c.oid, conname loop
     if not is_deleted then execute 'select ' || fk.keeps into is_kept using old_row, new_row; end if;
     continue when is_kept;
-    raise exception using errcode = '0A000', detail = 'Reason: global-period-change.',
-      message = pg_catalog.format('meridian: a period of the global rows of %s cannot be removed or shortened, because this database lacks tenants that can refer to it', part),
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a period of the global rows of %s cannot be removed or shortened, because this database lacks tenants that can refer to it', part), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: global-period-change.',
       hint = 'Move the home to a region that has a copy of every tenant.', constraint = fk.conname;
   end loop;
 end $_$;
@@ -2890,7 +2969,22 @@ begin
      || format('has got a parent, or a child by INHERITS, whose rows are not copied. Undo that', c.oid::regclass)
       when c.oid is not null and (select count(*) from pg_trigger
       where tgrelid = c.oid and tgname = any('{meridian_guard_write,meridian_guard_delete}') and tgenabled in ('R', 'A')) < 2 then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
-     || format('has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them', c.oid::regclass) end) from (
+     || format('has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them', c.oid::regclass)
+      when c.relkind = 'r' and current_setting('server_version_num')::integer <@ any('{"[160000,160016)","[170000,170012)","[180000,180007)"}'::int4range[]) and exists (select from pg_index where indexrelid = coalesce((select indexrelid from pg_index where indrelid = c.oid and indisvalid and indimmediate
+  and (indisprimary or indisreplident and c.relreplident = 'i') order by indisreplident desc limit 1), (
+  select min(indexrelid) from pg_index join pg_class i on i.oid = indexrelid join pg_am on pg_am.oid = i.relam
+    join pg_attribute on attrelid = indrelid and attnum = indkey[0]
+  where indrelid = c.oid and indislive and indpred is null and attgenerated = ''
+    and (amname = 'btree' or not indisvalid and amname not in ('gin', 'brin')))) and not indisvalid) then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('has no key, and an index that is unfinished or invalid, so PostgreSQL before 16.16, 17.12 and 18.7 can skip its replicated updates and deletes. Wait for the build, drop an invalid index, or update PostgreSQL', c.oid::regclass)
+      when current_setting('server_version_num')::integer between 180000 and 180006 and exists (
+  select from pg_index join pg_opclass on pg_opclass.oid = any(indclass) where indexrelid = (select indexrelid from pg_index where indrelid = c.oid and indisvalid and indimmediate
+  and (indisprimary or indisreplident and c.relreplident = 'i') order by indisreplident desc limit 1) and indisexclusion and opcintype = 'anymultirange'::regtype) then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('has a multirange in its key, so PostgreSQL before 18.7 can replicate an update or a delete to the wrong row. Update PostgreSQL', c.oid::regclass)
+      when current_setting('server_version_num')::integer < 150003 and c.relkind = 'r' and (select indexrelid from pg_index where indrelid = c.oid and indisvalid and indimmediate
+  and (indisprimary or indisreplident and c.relreplident = 'i') order by indisreplident desc limit 1) is null
+  and exists (select from pg_attribute where attrelid = c.oid and (attisdropped or attgenerated <> '')) then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('has no key, and a dropped or generated column, so PostgreSQL before 15.3 skips its replicated updates and deletes. Update PostgreSQL', c.oid::regclass) end) from (
   with recursive part (root, oid) as (
     select relation, relation::oid from meridian.listed_table where tenant_column is not null
     union all select root, inhrelid from part join pg_inherits on inhparent = part.oid join pg_class on pg_class.oid = inhrelid and relispartition
@@ -2955,7 +3049,8 @@ begin
       where high is null or tenant < high;
     if not found then
       if tenant < 0 then
-        raise exception using errcode = '23514', message = format('meridian: the tenant %s is negative', tenant);
+        raise exception using errcode = case when meridian.would_be_caught('23514') then 'P0004' else '23514' end,
+      message = pg_catalog.concat(format('meridian: the tenant %s is negative', tenant), case when meridian.would_be_caught('23514') then pg_catalog.format(' (SQLSTATE %s)', '23514') end);
       end if;
       refusal := 'NOT_LEADER';
     elsif locked = coalesce(s.opening, -s.layout) then
@@ -3502,7 +3597,8 @@ begin
     -- A transaction that may delete one global row may write the others too, if only tentatively.
     return pg_trigger_depth() = split_part(wanted, ' ', 2)::integer and tenant is not null and not meridian.owns(tenant);
   elsif wanted not in ('all', 'unfenced') then
-    raise exception using errcode = '22023', message = format('meridian: meridian.rows cannot be %L', wanted),
+    raise exception using errcode = case when meridian.would_be_caught('22023') then 'P0004' else '22023' end,
+      message = pg_catalog.concat(format('meridian: meridian.rows cannot be %L', wanted), case when meridian.would_be_caught('22023') then pg_catalog.format(' (SQLSTATE %s)', '22023') end),
       hint = 'Set it to ''owned'' or ''all''.';
   end if;
   return false;
@@ -3535,8 +3631,9 @@ begin
   -- If the BEGIN before this call had failed, the rows would commit at once.
   if current_setting('meridian.will_prepare', true) is distinct from 'on' then raise sqlstate '25P01'; end if;
   if obstacle is not null then
-    raise exception using errcode = '0A000', detail = 'Reason: home-cannot-commit-mixed.',
-      message = 'meridian: the home cannot commit global rows together with a tenant of another region',
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat('meridian: the home cannot commit global rows together with a tenant of another region', case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: home-cannot-commit-mixed.',
       hint = obstacle || ' Or: Write the global rows in a transaction of their own, or move the tenant to the home.';
   end if;
   -- A write runs the table's constraints and defaults as the agent, even if it is rolled back.
@@ -3772,8 +3869,8 @@ CREATE FUNCTION meridian.raise_conflict(what text) RETURNS void
     LANGUAGE plpgsql
     AS $$
 begin
-  raise exception using errcode = '40001', hint = 'Run the transaction again.',
-    message = format('meridian: another transaction has changed %s in the meantime', what);
+  raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat(format('meridian: another transaction has changed %s in the meantime', what), case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end), hint = 'Run the transaction again.';
 end $$;
 
 CREATE FUNCTION meridian.record_claim(claimed_index text, hashed uuid, is_held boolean, holder bigint, writer bigint) RETURNS boolean
@@ -3790,8 +3887,9 @@ declare
   written_by xid;
 begin
   if current_setting('meridian.tentative', true) = 'withdrawn' then
-    raise exception using errcode = '0A000', detail = 'Reason: held-cursor-writes.',
-      message = pg_catalog.format('meridian: a cursor WITH HOLD cannot write %s', 'claimed unique values outside the home');
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a cursor WITH HOLD cannot write %s', 'claimed unique values outside the home'), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: held-cursor-writes.';
   end if;
   update meridian.pending_claim set new_image = wanted, old_image = case
       when not is_merged then old_image - 'writers'
@@ -3848,8 +3946,9 @@ begin
   -- The fence lets no row pass between a tenant and the global rows here, so one image with a tenant means a tenant's row.
   if coalesce(old_image ->> tenant_column, new_image ->> tenant_column) is not null then return null; end if;
   if current_setting('meridian.tentative') = 'withdrawn' then
-    raise exception using errcode = '0A000', detail = 'Reason: held-cursor-writes.',
-      message = pg_catalog.format('meridian: a cursor WITH HOLD cannot write %s', 'global rows in a transaction that writes a tenant');
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a cursor WITH HOLD cannot write %s', 'global rows in a transaction that writes a tenant'), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: held-cursor-writes.';
   end if;
   if old_image is not null then insert into meridian.tentative_image values (root, old_image, -1); end if;
   if new_image is not null then
@@ -3952,7 +4051,8 @@ CREATE FUNCTION meridian.refuse(code text, detail text) RETURNS void
     LANGUAGE plpgsql
     AS $$
 begin
-  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail,
+  raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat('meridian: ' || code, case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end), detail = detail,
     hint = case code when 'NO_REGION_LEASE'
   then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
   else 'Run the transaction again, in the region that owns the tenant.' end;
@@ -3995,7 +4095,8 @@ CREATE FUNCTION meridian.refuse_for_now(code text, detail text) RETURNS void
     LANGUAGE plpgsql
     AS $$
 begin
-  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail, schema = 'meridian home',
+  raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat('meridian: ' || code, case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end), detail = detail, schema = 'meridian home',
     hint = 'Run the transaction again. If that fails too, see: meridian status';
 end $$;
 
@@ -4007,8 +4108,9 @@ begin
   perform pg_current_xact_id();
   if current_setting('server_version_num')::integer >= 160000 and exists (select from pg_catalog.pg_replication_slots
       where database = current_database() and slot_name ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$') then
-    raise exception using errcode = '0A000', detail = 'Reason: replication-origin.',
-      message = 'meridian: a subscription or a session with a replication origin cannot write to a replicated table',
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat('meridian: a subscription or a session with a replication origin cannot write to a replicated table', case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: replication-origin.',
       hint = 'Write to a local table, and copy the rows from there in a session without a replication origin.';
   end if;
 end $_$;
@@ -4036,30 +4138,36 @@ begin
     end if;
   end if;
   if replay is not null then
-    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
+    raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat('meridian: NOT_LEADER', case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end), column = tenant, constraint = replay, detail = detail,
       hint = case code when 'NO_REGION_LEASE'
   then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
   else 'Run the transaction again, in the region that owns the tenant.' end;
   elsif has_written and code = 'NOT_LEADER' and relation <> '' then
-    raise exception using errcode = '0A000', detail = 'Reason: cannot-be-mixed.',
-      message = pg_catalog.format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: cannot-be-mixed.',
       hint = concat(meridian.transaction_obstacle() || ' Or: ', 'Write them in two transactions, or move the tenant to the home.', deleting), table = relation;
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('meridian.visitor', true) <> '' then
-    raise exception using errcode = '0A000', detail = 'Reason: tenant-write-at-home.',
-      message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there',
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat('meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there', case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: tenant-write-at-home.',
       hint = 'Write them in two transactions, or move the tenant to the home.';
   elsif has_written and code = 'NOT_LEADER' then
-    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
+    raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat('meridian: NOT_LEADER', case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end), detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
         || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then
-    raise exception using errcode = '40001', message = 'meridian: NOT_HOME', column = tenant, table = relation,
+    raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat('meridian: NOT_HOME', case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end), column = tenant, table = relation,
       detail = format('Only the home writes the global rows of %s.', relation),
       hint = format('Run the transaction again. If the proxy cannot lead it to the home, begin it with: SET LOCAL meridian.key = %L', tenant);
   end if;
-  raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
+  raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat('meridian: ' || code, case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end), column = tenant, table = relation, detail = detail,
     hint = case code when 'NO_REGION_LEASE'
   then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
   else 'Run the transaction again, in the region that owns the tenant.' end;
@@ -4276,6 +4384,19 @@ begin
     schema = case when current_query() ~* '^[[:space:]]*(commit|end)[[:>:]]' then '' else 'meridian home' end;
 end $$;
 
+CREATE FUNCTION meridian.schedule_check(depth integer) RETURNS void
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  place tid;
+begin
+  if depth is null then set constraints meridian.at_late_check deferred; end if;
+  insert into meridian.late_check values (depth) returning ctid into place;
+  delete from meridian.late_check where ctid = place;
+end $$;
+
 CREATE FUNCTION meridian.schedule_claims() RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -4283,8 +4404,9 @@ begin
   if not current_setting('transaction_isolation') = 'serializable' then
     if exists (select from meridian.commit_turn) then return; end if;
   elsif exists (select from pg_locks where pid = pg_backend_pid() and relation = 'meridian.commit_turn'::regclass and mode = 'RowExclusiveLock') then
-    raise exception using errcode = '0A000', detail = 'Reason: claims-after-reset.',
-      message = 'meridian: a SERIALIZABLE transaction cannot write claimed unique values outside the home both before and after RESET ALL',
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat('meridian: a SERIALIZABLE transaction cannot write claimed unique values outside the home both before and after RESET ALL', case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: claims-after-reset.',
       hint = 'Reset the settings after the commit.';
   end if;
   insert into meridian.commit_turn values (null);
@@ -4580,14 +4702,20 @@ CREATE FUNCTION meridian.table_states() RETURNS TABLE(relation regclass, state j
     AS $$
 #variable_conflict use_column
 begin
-  return query select root, jsonb_build_object('parts', parts,
+  return query select root, jsonb_build_object('parts', parts, 'indexes', indexes,
     'columns', (select sum(hashtext(concat(attnum, ' ', atttypid, ' ', attname))) from pg_attribute where attrelid = root and attnum > 0 and not attisdropped),
     'labels', (select coalesce(jsonb_object_agg(e.oid, enumlabel), '{}') from pg_enum e
                where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
   from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
       select sum(hashtext(concat(oid, ' ', case when tgnargs = 2 and split_part(encode(tgargs, 'escape'), chr(92) || '000', 1) = xmin::text then split_part(encode(tgargs, 'escape'), chr(92) || '000', 2) else xmin::text end))) from pg_trigger where tgrelid = c.oid and tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))
         and tgname <> all('{meridian_truncate,Meridian_claim,Meridian_parents,Meridian_references}')
-        and tgfoid <> 'meridian.too_early'::regproc))) as parts
+        and tgfoid <> 'meridian.too_early'::regproc))) as parts,
+      jsonb_object_agg(c.oid, coalesce(coalesce((select indexrelid from pg_index where indrelid = c.oid and indisvalid and indimmediate
+  and (indisprimary or indisreplident and c.relreplident = 'i') order by indisreplident desc limit 1), (
+  select min(indexrelid) from pg_index join pg_class i on i.oid = indexrelid join pg_am on pg_am.oid = i.relam
+    join pg_attribute on attrelid = indrelid and attnum = indkey[0]
+  where indrelid = c.oid and indislive and indpred is null and attgenerated = ''
+    and (amname = 'btree' or not indisvalid and amname not in ('gin', 'brin')))), 0)) filter (where c.relkind = 'r' and current_setting('server_version_num')::integer <@ any('{"[160000,160016)","[170000,170012)","[180000,180007)"}'::int4range[])) as indexes
     from (
   with recursive part (root, oid) as (
     select relation, relation::oid from meridian.listed_table where tenant_column is not null
@@ -4742,7 +4870,8 @@ CREATE FUNCTION meridian.too_early() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 begin
-  raise exception using errcode = '40001', message = 'meridian: SCHEMA_NOT_ACTIVE',
+  raise exception using errcode = case when meridian.would_be_caught('40001') then 'P0004' else '40001' end,
+      message = pg_catalog.concat('meridian: SCHEMA_NOT_ACTIVE', case when meridian.would_be_caught('40001') then pg_catalog.format(' (SQLSTATE %s)', '40001') end),
     detail = format('%s of %I belongs to a schema version that is not active yet.', tg_argv[0], tg_table_name),
     hint = 'Wait for the version. See: meridian schema status';
 end $$;
@@ -4778,9 +4907,10 @@ begin
           perform meridian.cascade(graves, tenant);
           perform meridian.write_as_application('set constraints all immediate', null, null);
           if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
-            raise exception using errcode = '0A000', detail = 'Reason: cascade-leaves-region.',
-      message = pg_catalog.format('meridian: the cascade of this delete %s', format('writes global rows of %s for tenant %s, which is not at the home',
-                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant)),
+            raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: the cascade of this delete %s', format('writes global rows of %s for tenant %s, which is not at the home',
+                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant)), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: cascade-leaves-region.',
       hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
           end if;
           select f.name, f.child, fk.confdeltype, not (fk.condeferrable and fk.confdeltype = 'a') and not exists (select from pg_constraint other
@@ -4994,6 +5124,40 @@ begin
     select k.name = any(names) from meridian.known_index k where k.keys && p.keys
     order by k.name = p.name desc, k.predicate = p.predicate desc, 1 desc limit 1) order by 1);
 end $$;
+
+CREATE FUNCTION meridian.would_be_caught(code text) RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
+    AS $_$
+declare
+  conditions text := concat_ws('|', 'others', code, left(code, 2) || '000', '{"22023":"invalid_parameter_value|data_exception","23503":"foreign_key_violation|integrity_constraint_violation","23514":"check_violation|integrity_constraint_violation","40001":"serialization_failure|transaction_rollback","54000":"program_limit_exceeded","55000":"object_not_in_prerequisite_state","0A000":"feature_not_supported","57P03":"cannot_connect_now|operator_intervention"}'::jsonb ->> code);
+  callers text;
+  texts text;
+  handler record;
+begin
+  get diagnostics callers = pg_context;
+  if callers !~ 'PL/(?![^\n]* meridian[.])' and not exists (select from pg_language where lanispl and lanname <> 'plpgsql')
+    or current_query() ^@ concat('do $', '$ begin perform meridian.open_token(') then return false; end if;
+  texts := concat(current_query(), ' ', callers);
+  select name, not is_plpgsql or source operator(pg_catalog.~*) pg_catalog.concat('[[:<:]]exception[[:space:]]*(when|--|/[*]).*[[:<:]](', 'assert_failure|plpgsql_error|P0004|P0000', ')[[:>:]]') as catches_all into handler
+    from (select p.oid::regproc::text, prosrc, lanname = 'plpgsql' from pg_proc p join pg_language l on l.oid = prolang
+        where lanispl and pronamespace <> 'meridian'::regnamespace and (strpos(texts, proname) > 0
+          and case lanname when 'plpgsql' then callers else texts end
+            ~ concat('(?<![[:alnum:]_])', regexp_replace(proname, '[^[:alnum:]_]', '.', 'g'), ' ?(["(]|[^[:ascii:]])')
+          or lanname !~ '^pl(pgsql|python|perl)' and prorettype = 'trigger'::regtype and callers !~ 'PL/[^\n]* meridian[.][^\n]*$')
+      union all select 'DO', texts, true where strpos(callers, 'inline_code_block') > 0
+      union all select 'DO', texts, false where current_query() ~* '[[:<:]]language[[:space:]"'']+pl(?!pgsql)'
+        and current_query() ~* '(^|;)[[:space:]]*do[[:>:]]') running (name, source, is_plpgsql)
+    where case when is_plpgsql then source operator(pg_catalog.~*) pg_catalog.concat('[[:<:]]exception[[:space:]]*(when|--|/[*]).*[[:<:]](', conditions, ')[[:>:]]') else source ~* '[[:<:]](try|suppress|eval|catch|trycatch|x?pcall)[[:>:]]' end
+    order by 2 desc limit 1;
+  if handler.catches_all is not true then return found; end if;
+  perform set_config('exit_on_error', 'on', true);
+  raise exception using errcode = case when false then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a write was refused, and %s could catch that error, so the session ends', handler.name), case when false then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: handler-catches-refusal.',
+      hint = 'Nothing more has committed. Remove that handler, or name the tenant with meridian.key, so that the transaction begins at its owner.';
+end $_$;
 
 CREATE FUNCTION meridian.write_as_application(statement text, keys jsonb, tenant bigint) RETURNS void
     LANGUAGE plpgsql
@@ -5337,6 +5501,11 @@ CREATE TABLE meridian.known_index (
     keys text[] NOT NULL,
     predicate text NOT NULL
 );
+
+CREATE UNLOGGED TABLE meridian.late_check (
+    depth integer
+)
+WITH (vacuum_truncate='false');
 
 CREATE UNLOGGED SEQUENCE meridian.lease_0
     START WITH 0
@@ -6516,6 +6685,10 @@ CREATE TRIGGER at_ids BEFORE INSERT ON meridian.signal FOR EACH ROW WHEN ((new.n
 
 ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_ids;
 
+CREATE CONSTRAINT TRIGGER at_late_check AFTER INSERT ON meridian.late_check DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION meridian.at_late_check();
+
+ALTER TABLE meridian.late_check ENABLE ALWAYS TRIGGER at_late_check;
+
 CREATE TRIGGER at_mixed BEFORE INSERT ON meridian.signal FOR EACH ROW WHEN ((new.news ? 'mixed'::text)) EXECUTE FUNCTION meridian.at_mixed();
 
 ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_mixed;
@@ -6673,6 +6846,10 @@ ALTER TABLE meridian.installation ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.known_index FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.known_index ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.late_check FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.late_check ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.listed_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

@@ -247,3 +247,12 @@ export const COMMANDS: readonly (readonly [Outcome, Outcome, ...(string | readon
     'truncate countries cascade',
   ],
 ]
+
+/** After these, the rows are also compared on the minor versions whose apply workers can miss a row meanwhile. */
+export const REPLACE_KEY = [
+  'reindex table concurrently orders',
+  'reindex index concurrently orders_tenant_identity',
+  'drop index orders_tenant_identity',
+  'drop index concurrently orders_tenant_identity',
+  'alter table users drop constraint users_pkey',
+]

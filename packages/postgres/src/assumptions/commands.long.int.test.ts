@@ -2,7 +2,7 @@ import { silentLogger, systemClock as clock } from '@meridian/loop'
 import { waitFor } from '@meridian/testkit'
 import { nodeId } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { COMMANDS, SCHEMA, TABLES } from '../../test/commands-by-hand.ts'
+import { COMMANDS, REPLACE_KEY, SCHEMA, TABLES } from '../../test/commands-by-hand.ts'
 import { rows, value } from '../db/connection.ts'
 import { Connections } from '../db/connections.ts'
 import { findPostgres } from '../db/local/programs.ts'
@@ -10,6 +10,7 @@ import { tablesFile } from '../db/tables-file.ts'
 import { readInputs } from '../pulse/pulse.ts'
 import { DROP_DDL_GUARD, ddlGuardStep } from '../setup/install/ddl-guard.ts'
 import { installSteps } from '../setup/install/install.ts'
+import { TRUSTS_ANY_INDEX } from '../stored/row-search.ts'
 import { publish } from '../streams/steps/publications.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
@@ -95,7 +96,10 @@ async function startTrials(server: PostgresServer) {
       return !found.some((note) => note.includes('builds')) && found
     })
     const effects = [error && 'refused', repaired.length > 0 && 'repaired', notes.length > 0 && 'reported']
-    const outcome = [...effects, isCompared && 'compared'].filter(Boolean).join(' ') || 'harmless'
+    const mayHaveSkipped =
+      !error && REPLACE_KEY.includes(sql) && (await value(db, `select ${TRUSTS_ANY_INDEX}`)) === true
+    if (mayHaveSkipped) expect(isCompared).toBe(true)
+    const outcome = [...effects, isCompared && !mayHaveSkipped && 'compared'].filter(Boolean).join(' ') || 'harmless'
     if (notes.length === 0) {
       await owner.query(WRITES)
       const next = await value<string>(db, `select nextval('public.orders_id_seq')`)

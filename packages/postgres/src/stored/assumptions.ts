@@ -1,6 +1,7 @@
 import { quoteText } from '../db/quoting.ts'
 import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
 import { HAS_UNSAFE_UPDATE_OF } from './fence/update-of-sql.ts'
+import { COMPARES_UNSENT_COLUMNS, SEARCHES_INVALID_INDEX, SEARCHES_LOSSY_INDEX } from './row-search.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
 
 // Everything that Meridian assumes of a database after `install`, as SQL conditions with a message for the operator. The
@@ -64,6 +65,24 @@ export const TABLE_ASSUMPTIONS = {
       where tgrelid = c.oid and tgname = any('{${GUARD_TRIGGERS.join()}}') and tgenabled in ('R', 'A')) < ${GUARD_TRIGGERS.length}`,
     message:
       'has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them',
+    endangersCopies: true,
+  },
+  validIndex: {
+    isBroken: `c.relkind = 'r' and ${SEARCHES_INVALID_INDEX}`,
+    message:
+      'has no key, and an index that is unfinished or invalid, so PostgreSQL before 16.16, 17.12 and 18.7 can skip its replicated updates and deletes. Wait for the build, drop an invalid index, or update PostgreSQL',
+    endangersCopies: true,
+  },
+  exactKey: {
+    isBroken: SEARCHES_LOSSY_INDEX,
+    message:
+      'has a multirange in its key, so PostgreSQL before 18.7 can replicate an update or a delete to the wrong row. Update PostgreSQL',
+    endangersCopies: true,
+  },
+  comparable: {
+    isBroken: COMPARES_UNSENT_COLUMNS,
+    message:
+      'has no key, and a dropped or generated column, so PostgreSQL before 15.3 skips its replicated updates and deletes. Update PostgreSQL',
     endangersCopies: true,
   },
   tenantColumn: {
@@ -160,6 +179,8 @@ export const CHANGES = {
   triggers: 'the triggers of Meridian on %s were changed',
   columns: 'the columns of %s were changed',
   labels: 'a label of an enum in %s was renamed',
+  index:
+    'the index by which replication finds the rows of %s was replaced, and this version of PostgreSQL may have skipped changes meanwhile',
   rows: 'the table %s was rewritten or truncated',
   partitions: 'the table %s lost a partition, or got one with rows',
   publication: 'the publication %s was changed',

@@ -14,6 +14,7 @@ import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { TRIGGER_VERSION } from '../fence/update-of-sql.ts'
 import { PARENT_TRIGGERS } from '../global/tenant-parents-sql.ts'
 import { SCHEMA_VERSION } from '../installation.ts'
+import { SEARCHED_INDEX, TRUSTS_ANY_INDEX } from '../row-search.ts'
 import { PULSE_SQL } from './pulse-sql.ts'
 import { SEQUENCE_SQL } from './sequence-sql.ts'
 import { versionsOf } from './versions-sql.ts'
@@ -62,6 +63,7 @@ const CATALOG = `${versionsOf(
   `pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'`,
   'pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)',
   'pg_trigger where not tgisinternal',
+  `pg_index where ${TRUSTS_ANY_INDEX} and indrelid in (select oid from pg_class where oid > 16383 and relpersistence = 'p')`,
   ...['inherits', 'enum', 'publication', 'publication_rel'].map((name) => `pg_${name}`),
   ...['listed_table', 'stamp', 'seen'].map((name) => `meridian.${name}`),
 )} # (select count(*) from pg_subscription where subskiplsn <> '0/0')`
@@ -81,7 +83,8 @@ const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format($
  *
  * `table_states` records what a manual change would alter: a table's columns and enum labels, and for the table and each
  * partition (`PARTS`), its file, its tablespace and Meridian's triggers. A trigger counts by its `xmin`, so that even disabling
- * and enabling it shows. `TRIGGER_VERSION` keeps the old value if Meridian itself has altered the trigger.
+ * and enabling it shows. `TRIGGER_VERSION` keeps the old value if Meridian itself has altered the trigger. On the versions of
+ * PostgreSQL that `row-search.ts` concerns, it also records the index that an apply worker searches.
  *
  * Its last row is for the publications, which Meridian alters too. So that only manual changes show, a publication that is as
  * Meridian left it (`own`) keeps the state of the last manual change (`other`). Any other has its fingerprint (`found_as`).
@@ -115,14 +118,15 @@ ${SEQUENCE_SQL}
 create or replace function meridian.table_states() returns table (relation regclass, state jsonb) language plpgsql stable ${SETTINGS} as $$
 #variable_conflict use_column
 begin
-  return query select root, jsonb_build_object('parts', parts,
+  return query select root, jsonb_build_object('parts', parts, 'indexes', indexes,
     'columns', (select sum(hashtext(concat(attnum, ' ', atttypid, ' ', attname))) from pg_attribute where attrelid = root and attnum > 0 and not attisdropped),
     'labels', (select coalesce(jsonb_object_agg(e.oid, enumlabel), '{}') from pg_enum e
                where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
   from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
       select sum(hashtext(concat(oid, ' ', ${TRIGGER_VERSION}))) from pg_trigger where tgrelid = c.oid and ${IS_OUR_TRIGGER}
         and tgname <> all('{${[TRUNCATE_TRIGGER, CLAIM_TRIGGER, ...Object.values(PARENT_TRIGGERS)].join()}}')
-        and tgfoid <> 'meridian.too_early'::regproc))) as parts
+        and tgfoid <> 'meridian.too_early'::regproc))) as parts,
+      jsonb_object_agg(c.oid, coalesce(${SEARCHED_INDEX}, 0)) filter (where c.relkind = 'r' and ${TRUSTS_ANY_INDEX}) as indexes
     from ${PARTS} where c.oid is not null group by root) tables
   union all select 'meridian.stamp'::regclass, coalesce(jsonb_object_agg(name, case own when found_as then other else coalesce(found_as, '') end), '{}')
   from meridian.stamp, meridian.stamp_of(name) found_as;
@@ -144,6 +148,12 @@ begin
   end if;
   if old -> 'columns' <> new -> 'columns' then return ${change('columns')}; end if;
   if not new -> 'labels' @> (old -> 'labels') then return ${change('labels')}; end if;
+  -- A build or a drop may have begun and ended between two checks. It matters if the former index is gone, or the new one is no key.
+  if jsonb_typeof(old -> 'indexes') = 'object' and exists (select from jsonb_each_text(old -> 'indexes') was, cast(new -> 'indexes' ->> key as oid) now
+      where now <> value::oid and (value <> '0' and not exists (select from pg_index where indexrelid = value::oid)
+        or exists (select from pg_index where indexrelid = now and not indisprimary and not indisreplident))) then
+    return ${change('index')};
+  end if;
   for part in select key::oid::regclass as name, was.value as was, now.value as now, (select reltuples from pg_class where oid = key::oid)
       from jsonb_each(old -> 'parts') was full join jsonb_each(new -> 'parts') now using (key) where was.value is distinct from now.value loop
     if part.now is null then return ${change('partitions')}; end if;
