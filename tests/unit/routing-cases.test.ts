@@ -10,6 +10,9 @@ import { PLACEMENTS } from '../support/routing-cases/placements.ts'
 
 /** The refusals that need more than a placement and SQL, each with the test file that asserts its name. */
 const WITHOUT_CASE: Readonly<Record<string, string>> = {
+  // This ends its session.
+  'handler-catches-refusal': 'packages/postgres/src/stored/uncatchable.int.test.ts',
+
   // These need another kind of connection.
   'protocol-version': 'packages/postgres-proxy/src/proxy.int.test.ts',
   'replication-connection': 'packages/postgres-proxy/src/proxy.int.test.ts',
@@ -72,7 +75,9 @@ it('every refusal has a remedy without placeholders', () => {
 })
 
 it('every 0A000 of a stored function names its reason', () => {
-  const raised = sourceOf('schema.sql').match(/errcode = '0A000'.*/g) ?? []
+  const raised = sourceOf('schema.sql').match(/(?<=errcode = case when .* else )'0A000' end,[^]*?detail = .*/g) ?? []
+  // A plain RAISE could be caught by the application.
+  expect(sourceOf('schema.sql')).not.toContain(`errcode = '0A000'`)
   expect(raised.length).toBeGreaterThan(15)
   expect(raised.filter((line) => !((reasonIn(/detail = '([^']*)'/.exec(line)?.[1]) ?? '') in REFUSALS))).toEqual([])
 })
