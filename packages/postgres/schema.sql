@@ -5081,7 +5081,8 @@ begin
   return jsonb_build_object('isOn', (select is_on from meridian.read_checks), 'checksNamed', (select is_on from meridian.named_checks),
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
-    'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
+    'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts,
+    'followed', array(select document ->> 'source' from meridian.stream where coverage -> 'streams' ? name));
 end $$;
 
 CREATE FUNCTION meridian.watch_fence() RETURNS jsonb

@@ -5,10 +5,12 @@ import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import type { PostgresServer } from '@meridian/postgres/testing'
 import { keyspaceName, regionId } from '@meridian/topology'
 import pg from 'pg'
+import { onTestFinished, vi } from 'vitest'
 import { PostgresProxy, routesOf, Users } from '../../packages/postgres-proxy/src/index.ts'
 import type { ProxyOptions } from '../../packages/postgres-proxy/src/index.ts'
+import { Receipts } from '../../packages/postgres-proxy/src/routing/facts/receipts.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
-import type { Name, RegionsOptions } from './postgres-regions.ts'
+import type { Name, RegionsOptions, Site } from './postgres-regions.ts'
 
 export const SCHEMA = `
   create table people (id bigint primary key);
@@ -74,4 +76,29 @@ export async function proxyOf(
     return client
   }
   return { connect, login }
+}
+
+/**
+ * Commits a write, and keeps it from another database's copy until `work` has ended, or a proxy has asked for a receipt. A lock on
+ * `members` holds the stream up, without hiding any other table.
+ *
+ * @param tenant one that the writing database owns, and that has a member
+ */
+export async function behind<T>(
+  regions: Awaited<ReturnType<typeof startPostgresRegions>>,
+  { from, to, tenant }: { from: Site; to: Site; tenant: number },
+  write: string,
+  work: () => Promise<T>,
+): Promise<T> {
+  const holder = await to.database.connect('postgres')
+  onTestFinished(() => holder.end())
+  await holder.query('begin; lock public.members in share mode')
+  await from.sql(`update members set person = person where tenant = ${tenant}; ${write}`)
+  using requests = vi.spyOn(Receipts.prototype, 'request')
+  let hasEnded = false
+  const result = work().finally(() => (hasEnded = true))
+  result.catch(() => {})
+  await regions.until('the work ends or waits', () => hasEnded || requests.mock.calls.length > 0)
+  await holder.query('rollback')
+  return await result
 }

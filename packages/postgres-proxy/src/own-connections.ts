@@ -6,7 +6,7 @@ import { ServerConnection } from './server-connection.ts'
 import type { Row, ServerLogin } from './server-connection.ts'
 
 /** The most connections of one user to one database. */
-const CONNECTIONS_MAX = 4
+export const CONNECTIONS_MAX = 4
 
 /** One connection, and the queue of its users. */
 interface Lane {

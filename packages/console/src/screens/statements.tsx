@@ -110,7 +110,7 @@ function Crossings({ keyspace }: { readonly keyspace: string }): JSX.Element {
             </Card>
           )}
           <Card
-            title="Forwarded, probed and refused"
+            title="Across the WAN, or refused"
             hint={`Refused statements first, and then by time. Their values are left out.${statements.length > LISTED_MAX ? ` These are the first ${LISTED_MAX}.` : ''}`}
           >
             <Table
@@ -118,7 +118,7 @@ function Crossings({ keyspace }: { readonly keyspace: string }): JSX.Element {
               columns={COLUMNS}
               rows={statements.slice(0, LISTED_MAX)}
               keyOf={({ region, outcome, text }) => `${region} ${outcome} ${text}`}
-              empty={unknown.length === 0 && <Empty title="No statement was forwarded, probed or refused" />}
+              empty={unknown.length === 0 && <Empty title="No statement needed another region or was refused" />}
             />
           </Card>
         </>

@@ -88,6 +88,8 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   if (checksRows && !hasBindArrived(client.reader, analyzed.analysis)) return { admission: INCOMPLETE }
 
   const { view } = known ?? destinations.watch(server.address, upstream.options.login).copy
+  const hasParsed = session.recorder.hasParsed && !session.exchange.isIdle
+  if (checksRows) router.transaction.noteRouted(statement, analyzed.analysis, hasParsed ? view : undefined)
   const subject = {
     statement,
     analyzed,
@@ -160,7 +162,7 @@ function withoutCatalog(session: RoutedSession, statement: Statement, checksRows
 
 /** Prepares for a statement that may use more than its session's tenant. Returns the Query that replaces a COPY FROM, if any. */
 function prepareForOtherTenants(
-  { session, transaction }: RouterView,
+  { session }: RouterView,
   { statement, analyzed: { analysis }, view }: Subject,
   facts: Facts,
   { reason }: Route,
@@ -171,8 +173,6 @@ function prepareForOtherTenants(
   // to read each part of the database, and not give any up as unused before a move.
   if (facts.statement.lock === undefined) session.destinations.unused.usedAll()
   if (view === undefined || reason === 'catalog' || reason === 'ends-transaction') return undefined
-  // The Parse of a query or data change (`isAtomic`) may have taken the snapshot, so record how recent the copy is now.
-  if (!facts.statement.isQuery && statement.shape.isAtomic) transaction.noteSnapshot(view)
   // A database without a complete copy may be forbidden to store some tenants. `copyTenant` is the tenant column, if the
   // statement is a COPY FROM STDIN that can take a WHERE clause.
   const isGuarded = facts.statement.isQuery && areChecksOn(facts) && view.state !== 'complete'
@@ -209,6 +209,7 @@ function carryOut(
     case 'wait':
       if (outcome.reason === 'responses') return AGAIN
       if (outcome.reason === 'catalog') return awaitCatalog(session, pending.sinceMs)
+      if (pending.hasIdleSnapshot) return pending.dropIdleSnapshot()
       // The statement waits for a poll, because the copy may lack commits, or the database's ownership is unclear.
       return outcome.reason === 'copy'
         ? awaitCommits(session, session.server.address, pending)

@@ -1,7 +1,7 @@
-// Delays the end of a transaction until the region's replicated copy has caught up with it. Sessions without a tenant read one
-// nearby database, the reading database, which has copies of other regions' tenants. After a transaction in another database, the
-// client must not find an older state there. So the last response of that transaction waits until the copy has caught up, or
-// until readers no longer trust so old a copy. `remote-write.ts` uses this after writes, and `owner-read.ts` after reads.
+// Delays the response to a commit until the region's replicated copy has it. Sessions without a tenant read one nearby database,
+// the reading database, which has copies of other regions' tenants. Those that allow older rows do not wait for that copy, and
+// must still find what this region has written elsewhere. So the response waits until the copy has caught up, or until readers no
+// longer trust so old a copy. `remote-write.ts` decides which transactions wait.
 //
 // A heartbeat is a row that each owner writes periodically, and whose arrival shows how recent the copy is. A receipt is a
 // quicker proof for one commit: an LSN of the owner, which the copy reports once it has applied everything before it.
@@ -9,12 +9,9 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { Row } from '../server-connection.ts'
-import { COPY_EVERY_MS, SAFE_SHARE } from './facts/copy-watch.ts'
+import { COPY_EVERY_MS, FIRST_POLLS_EVERY_MS, SAFE_SHARE } from './facts/copy-watch.ts'
 import type { CopyView } from './facts/copy-watch.ts'
 import type { RoutedSession } from './routed-session.ts'
-
-/** A commit's rows arrive with its response, and are applied a moment later. So its first polls have this interval, ms. */
-const FIRST_POLLS_EVERY_MS = 4
 
 /**
  * Whether the copy has a commit that the owner had made by the time `atMs`. The last argument is its receipt. For example, there
@@ -33,17 +30,17 @@ export const isOutsideReading = ({ destinations, server }: RoutedSession): boole
 
 /**
  * Waits after a transaction outside the reading database. Afterwards, no session of this region reads the copy without the
- * commits from before this call, unless its `meridian.max_age` allows older rows. The wait ends when the copy has those commits,
- * when nobody reads it, or after the age that readers allow by default (`COPY_LEASE.ageMs`, 2 s).
+ * commits from before this call, unless its `meridian.max_age` allows more than `COPY_LEASE.ageMs` (2 s). The wait ends
+ * when the copy has those commits, when nobody reads it, or after that age.
  *
  * @param allowsOld this session allows older rows, so it needs the commit there even if nobody else reads
- * @param askReceipt returns the LSN of the session's commit. Without it, only the heartbeats show how recent the copy is
+ * @param askReceipt returns the LSN of the session's commit
  * @returns whether the reading database is known to have the commit
  */
 export async function awaitCopy(
   session: RoutedSession,
   allowsOld: boolean,
-  askReceipt?: () => Promise<Row>,
+  askReceipt: () => Promise<Row>,
 ): Promise<boolean> {
   const { destinations, upstream } = session
   const atMs = systemClock.nowMs()
@@ -70,8 +67,7 @@ export async function awaitCopy(
     // `copy.next` polls if no poll was sent since its second argument, and waits for a result for at most its third.
     const hasJustMissed = receipt !== undefined && (view?.polledAtMs ?? 0) >= atMs && nowMs - atMs < COPY_EVERY_MS
     // A copy that is not complete needs no receipt, which may cost a round trip.
-    if (askReceipt !== undefined && receipt === undefined && view?.isOn === true && view.state === 'complete')
-      receipt = await askReceipt()
+    if (receipt === undefined && view?.isOn === true && view.state === 'complete') receipt = await askReceipt()
     else if (hasJustMissed)
       await copy.next('writer', nowMs - FIRST_POLLS_EVERY_MS, FIRST_POLLS_EVERY_MS, session.ended.signal)
     else await copy.next('writer', atMs, Math.min(leftMs, COPY_EVERY_MS), session.ended.signal)

@@ -83,7 +83,9 @@ function awaitReadyOwner(
   key: Key | undefined,
 ): Admission | undefined {
   const outage = awaitOwner(session, key, sinceMs)
-  if (outage !== undefined || database.isCurrent() || database.state === 'absent' || settings.allowsOld) return outage
+  // An exact session may leave a copy that was current when its statement arrived.
+  const isLate = database.state !== 'absent' && !(database.isCurrent() && database.isFollowing())
+  if (outage !== undefined || !isLate || settings.allowsOld) return outage
   return ownerRead.leaveLateCopy(session, analyzed.analysis, key, sinceMs)
 }
 

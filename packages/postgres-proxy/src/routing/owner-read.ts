@@ -1,10 +1,7 @@
-// Keeps reads monotonic. A session without a tenant reads the replicated copy in its region's database (the reading database),
-// and goes to the tenant's owner while that copy lags (is late). Neither change may make a row go back to an earlier value:
-//
-// - From the copy to the owner: the read first waits until the owner shows every commit that the copy may have shown. The copy
-//   can be ahead, because an owner shows a commit only once its synchronous standby has confirmed it.
-// - From the owner to the copy: the read's last response waits until the copy has caught up, or is too old for anybody to read.
-//   Otherwise a client could see a new row at the owner, and miss it in its next read of the copy.
+// Keeps a row from going back to an earlier value. A session without a tenant reads the replicated copy in its region's database
+// (the reading database), and goes to the tenant's owner while that copy lags (is late). The copy can be ahead of the owner, which
+// shows a commit only once its synchronous standby has confirmed it. So the read first waits until the owner shows every commit
+// that the copy may have shown.
 
 import { systemClock } from '@meridian/loop'
 import { refusal } from '@meridian/postgres/routing'
@@ -12,13 +9,12 @@ import type { StatementAnalysis } from '@meridian/postgres/statements'
 import type { Key } from '@meridian/topology'
 import { refusalError } from '../wire/sql-error.ts'
 import type { Admission } from './admission.ts'
-import { awaitCopy, isOutsideReading } from './await-copy.ts'
 import { COPY_EVERY_MS, isAfterReadsOf } from './facts/copy-watch.ts'
 import { onlyReads } from './harmless.ts'
 import { isDown } from './outage.ts'
 import type { RoutedSession } from './routed-session.ts'
 
-/** One for each session. `go.ts` calls `leaveLateCopy` for the first rule, and the router calls `waitFor` for the second. */
+/** One for each session. `go.ts` calls it. */
 export class OwnerRead {
   /** The transaction has left a late copy to read at an owner. */
   #hasLeftCopy = false
@@ -56,23 +52,6 @@ export class OwnerRead {
       return { kind: 'wait', until: (signal) => destinations.changed(COPY_EVERY_MS, signal) }
     const region = owner.region ?? 'the region of the tenant'
     return { kind: 'refuse', error: refusalError(refusal('owner-awaits-standby', { region })) }
-  }
-
-  /** Whether the transaction's last response will wait for the region's copy. */
-  mayWait(session: RoutedSession): boolean {
-    return this.#hasLeftCopy && isOutsideReading(session)
-  }
-
-  /**
-   * Returns the wait of the second rule, for the last responses of an ended transaction, if they need one. It relies on the
-   * owner's periodic heartbeats to show that the copy has caught up. Asking the owner for an LSN would be quicker, but is
-   * itself a write.
-   *
-   * @param allowsOld the session accepts an older copy than others do. The wait has a time limit, so such a session can still
-   * miss a row that it has seen, if the copy stays late
-   */
-  waitFor(session: RoutedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
-    return this.mayWait(session) ? async () => void (await awaitCopy(session, allowsOld)) : undefined
   }
 
   /** Resets the state for the next transaction. */

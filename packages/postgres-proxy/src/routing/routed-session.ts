@@ -61,9 +61,16 @@ export interface RoutedSession {
   readonly hasFailed: boolean
   /**
    * The state of the wire protocol. `status` is that of the last ReadyForQuery. `isAnswered`: no response is outstanding.
-   * `isRunningBatch`: a statement has run since the last Sync. `isIdle`: all is answered, and no transaction runs.
+   * `isInBatch`: a message was sent since the last Sync, and `isRunningBatch`: a statement has run since. `isIdle`: all is
+   * answered, and no statement has begun a transaction.
    */
-  readonly exchange: Readonly<{ status: number; isAnswered: boolean; isIdle: boolean; isRunningBatch: boolean }>
+  readonly exchange: Readonly<{
+    status: number
+    isAnswered: boolean
+    isIdle: boolean
+    isInBatch: boolean
+    isRunningBatch: boolean
+  }>
   /**
    * `current` is the tenant that the client has named for the transaction, or else for the session. For example, in a session
    * without a tenant in eu-west, while us-east owns tenant 42:
@@ -94,9 +101,10 @@ export interface RoutedSession {
   }>
   /**
    * The recording of the transaction for a replay. `reroutes`: how often a refused write has sent it to another database.
-   * `hasWritten`: it has changed rows. `isKept`: the recording is complete, so a replay is possible.
+   * `hasWritten`: it has changed rows. `hasParsed`: it has sent a Parse. `isKept`: the recording is complete, so a
+   * replay is possible.
    */
-  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean; isKept: boolean }> & {
+  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean; hasParsed: boolean; isKept: boolean }> & {
     /** A statement may have changed tenant rows, and its command tag does not tell. */
     mayHideWrite: boolean
     /** Lets a replay skip the read that was just sent, because the replay's database may lack the tenants that it reads. */
@@ -105,6 +113,8 @@ export interface RoutedSession {
   readonly transaction: {
     /** A message of the transaction has gone to the database. */
     readonly hasSent: boolean
+    /** `hasBegin`: one of them is a BEGIN. */
+    readonly boundaries: { readonly hasBegin: boolean }
     /**
      * `table` is a global table that the transaction has written. `mayBeReplayed`: it can still leave its database after that.
      */

@@ -23,7 +23,7 @@ export interface RouterView {
   readonly transaction: Readonly<TransactionRecord>
   /** Tracks the session's writes in other databases than its region's, so that its later reads there do not miss them. */
   readonly write: Readonly<RemoteWrite>
-  /** Tracks its reads at a tenant's owner, so that a later read of the region's replica does not return older rows. */
+  /** Tracks its reads at a tenant's owner, so that they do not return older rows than the region's replica has shown. */
   readonly ownerRead: OwnerRead
 }
 

@@ -43,7 +43,7 @@ export class SessionRouter implements RouterView {
   readonly settings: Readonly<ReadSettings> = new ReadSettings()
   /** The values of the application's settings that name a tenant, as under row-level security. */
   readonly values: SettingValues = new SettingValues()
-  /** These two track writes and reads outside the reading database, after which a response may wait for replication. */
+  /** These two track writes and reads outside the reading database. */
   readonly write: Readonly<RemoteWrite> = new RemoteWrite()
   readonly ownerRead: OwnerRead = new OwnerRead()
   /** The texts of SQL PREPARE statements. `expand` puts them before an EXECUTE, so that it can be analyzed. */
@@ -93,7 +93,10 @@ export class SessionRouter implements RouterView {
 
   /** Whether the batch that begins with the client's current message may be sent behind unanswered transactions. */
   get mayBePipelined(): boolean {
-    return mayBePipelined(this.session, this.#transaction.isAcceptedHere)
+    // A pipelined transaction could not begin again for a newer snapshot.
+    const mayRenewSnapshot =
+      this.settings.keepsSnapshot && !this.settings.isSerializable && this.settings.maxAgeMs === 0
+    return mayBePipelined(this.session, this.#transaction.isAcceptedHere && !mayRenewSnapshot)
   }
 
   /**
@@ -126,7 +129,7 @@ export class SessionRouter implements RouterView {
     this.#admitted = undefined
     if (!isPlaced) return RUN
     const { admission, analyzed, checksRows } = (this.#admitted = admit(this, statement, this.#waiting))
-    this.#counter.routed(this.#admitted)
+    this.#counter.routed(this.#admitted, this.settings.keepsSnapshot && !session.exchange.isIdle)
     // `checksRows` means that the route depends on the statement's rows, which it does not in a database that owns all tenants.
     // Only then must the open cursors be checked: a changed setting may make them search for a tenant of another database.
     if (admission.kind !== 'run' || analyzed === undefined || checksRows !== true) return admission
@@ -220,14 +223,12 @@ export class SessionRouter implements RouterView {
    * and global tables (`mayBeMixed`), for the owner of those tables.
    */
   get mayCommitWait(): boolean {
-    return this.write.mayWait(this.session) || this.write.mayBeMixed || this.ownerRead.mayWait(this.session)
+    return this.write.mayWait(this.session) || this.write.mayBeMixed
   }
 
   /** Returns what the last responses of an ended transaction wait for, if it has run outside the reading database. */
   commitWait(): (() => Promise<void>) | undefined {
-    // `allowsOld` means that the session's `meridian.max_age` accepts an older copy than other sessions do.
-    const { allowsOld } = this.settings
-    return this.write.waitFor(this.session, allowsOld) ?? this.ownerRead.waitFor(this.session, allowsOld)
+    return this.write.waitFor(this.session, this.settings.allowsOld)
   }
 
   /** Resets the transaction's state, once the client knows that it has ended. */

@@ -3,8 +3,8 @@
 // where tenants live, such as that one database owns them all. `TransactionNeeds` derives the needs of a statement, given the
 // earlier ones of its transaction block, and `catalog.seen` sums them up for all sessions of the proxy.
 //
-// It also counts the statements that cross the WAN, for `meridian tax statements`: those that are sent to another region, and
-// those for whose rows other regions are asked (probed).
+// It also counts the statements that cross the WAN, for `meridian tax statements`: those that are sent to another region,
+// those for whose rows other regions are asked (probed), and those that wait for other regions' latest commits.
 
 import { systemClock } from '@meridian/loop'
 import { TransactionNeeds } from '@meridian/postgres/forecast'
@@ -21,9 +21,11 @@ import type { RoutedSession } from './routed-session.ts'
 interface Crossing {
   readonly analysis: StatementAnalysis
   readonly sinceMs: number
+  /** The statement takes the snapshot of a REPEATABLE READ block. */
+  readonly keepsSnapshot: boolean
   isProbed?: true
-  /** The statement has waited for receipts, to read the copies in a database that lacks some tenants. */
-  readsCopies?: true
+  /** The statement has waited for other owners' latest commits: of `all` tenants, or only of those that it `named`. */
+  awaited?: 'all' | 'named'
   /** Why the statement has first left its database. */
   route?: keyof typeof ROUTES
 }
@@ -47,16 +49,21 @@ export class StatementCounter {
   #unanswered: (() => void)[] = []
 
   /** Notes a verdict on the client's current statement, which may get several. */
-  routed({ admission, route, analyzed }: Admitted): void {
+  routed({ admission, route, analyzed }: Admitted, keepsSnapshot: boolean): void {
     if (route === undefined || analyzed === undefined) return
-    const readsCopies = route.reason === 'tenant-copies'
-    const isProbed = readsCopies || (route.kind === 'ask' && route.reason === 'probes' && route.extent === 'remote')
+    const awaited =
+      route.kind === 'wait' && route.reason === 'copy'
+        ? 'all'
+        : route.kind === 'ask' && route.reason === 'tenant-copies'
+          ? 'named'
+          : undefined
+    const isProbed = route.kind === 'ask' && route.reason === 'probes' && route.extent === 'remote'
     const leaves = route.kind === 'go' && (route.to === 'owner' || route.to === 'home' || route.to === 'complete-copy')
-    if (!isProbed && !(leaves && admission.kind !== 'refuse')) return
-    const crossing = (this.#crossing ??= { analysis: analyzed.analysis, sinceMs: systemClock.nowMs() })
+    if (!isProbed && awaited === undefined && !(leaves && admission.kind !== 'refuse')) return
+    const crossing = (this.#crossing ??= { analysis: analyzed.analysis, sinceMs: systemClock.nowMs(), keepsSnapshot })
     if (leaves) crossing.route ??= route.reason
-    else crossing.isProbed = true
-    if (readsCopies) crossing.readsCopies = true
+    if (isProbed) crossing.isProbed = true
+    if (awaited !== undefined) crossing.awaited = awaited
   }
 
   /** Notes that the client's current statement is sent for the first time. `countRefusal` counts a refused one. */
@@ -64,16 +71,16 @@ export class StatementCounter {
     const crossing = this.#crossing
     this.#crossing = undefined
     if (crossing === undefined || isRefused) return
-    const { analysis, sinceMs, isProbed } = crossing
+    const { analysis, sinceMs, isProbed, awaited } = crossing
     // A statement that has only waited for its tenant's fence, or has returned to the proxy's region, was not forwarded.
     const route = server.address === destinations.reading.address ? undefined : crossing.route
-    if (route === undefined && isProbed === undefined) return
-    const reason = crossing.readsCopies ? 'needs-tenant-copies' : route
-    const crossed: Crossed = {
-      outcome: route === undefined ? 'probed' : 'forwarded',
-      reason: reason ?? 'asks-all-owners',
-      why: whyCrossed(analysis, reason),
-    }
+    if ((route ?? isProbed ?? awaited) === undefined) return
+    const outcome = route !== undefined ? 'forwarded' : isProbed ? 'probed' : 'waited'
+    const reason = awaited === 'named' ? 'needs-tenant-copies' : route
+    const crossed: Crossed =
+      outcome === 'waited'
+        ? whyWaited(analysis, crossing.keepsSnapshot)
+        : { outcome, reason: reason ?? 'asks-all-owners', why: whyCrossed(analysis, reason) }
     this.#unanswered.push(() => destinations.catalog.seen.cross(analysis, crossed, systemClock.nowMs() - sinceMs))
   }
 
@@ -126,6 +133,20 @@ export class StatementCounter {
     if (shape?.begins === true) this.#isInBlock = true
     return this.#isInBlock ?? exchange.status !== IDLE
   }
+}
+
+function whyWaited({ reach, why, pins }: StatementAnalysis, keepsSnapshot: boolean): Crossed {
+  const waited = (reason: string, cause: string): Crossed => ({
+    outcome: 'waited',
+    reason,
+    why: `The statement waits for the latest commits of other regions, because it ${cause}.`,
+  })
+  if (reach === 'open') return waited('awaits-all-owners', why ?? 'may read any tenant')
+  if (keepsSnapshot) return waited('awaits-snapshot', 'takes the snapshot of a REPEATABLE READ transaction')
+  const key = pins.find((pin) => pin.key)?.key
+  return key === undefined
+    ? waited('awaits-owner', 'names a tenant of another region')
+    : waited('awaits-row', `names a row by ${key.table}.${key.column}, and this region owns no such row`)
 }
 
 function whyCrossed({ why, pins }: StatementAnalysis, route: keyof typeof ROUTES | undefined): string {

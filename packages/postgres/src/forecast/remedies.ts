@@ -37,6 +37,8 @@ const OF_ROWS: ReadonlySet<string> = new Set([
   'rows-of-one-owner',
   'needs-complete-copy',
   'asks-all-owners',
+  'awaits-all-owners',
+  'awaits-row',
   'needs-one-owner',
   'no-complete-copy',
   'read-after-write',
@@ -70,6 +72,8 @@ const OTHERS: Readonly<Record<string, string>> = {
   'no-local-copy': AT_OWNER,
   'needs-tenant-copies':
     'Each call waits for a round trip. If it is frequent, keep its tenants in one region, or make its tables directory tables.',
+  'awaits-owner': AT_OWNER,
+  'awaits-snapshot': 'Name the tenant first, by SET LOCAL meridian.key, or use READ COMMITTED.',
   'late-local-copy': 'See meridian status for the lag of the copy, or allow older rows with meridian.max_age.',
   'takes-turn': 'Run a worker in each region, so that it finds its work there.',
   'writes-global-rows': AT_HOME,

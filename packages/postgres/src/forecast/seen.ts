@@ -29,8 +29,11 @@ export type SeenStatement = Counted & Needed
 
 /** @internal */
 export interface Crossed {
-  /** `probed`: the statement has run in its own region, after other regions were asked for its rows. */
-  readonly outcome: 'forwarded' | 'probed' | 'refused'
+  /**
+   * With `probed` and `waited`, the statement has stayed in its database. Other regions were asked for its rows, or it has
+   * waited for their latest commits.
+   */
+  readonly outcome: 'forwarded' | 'probed' | 'waited' | 'refused'
   /** The name of the route or refusal. */
   readonly reason: string
   /** The cause, in words that name no tenant. */
@@ -116,6 +119,7 @@ export class SeenStatements {
   readonly totals: Readonly<Record<Crossed['outcome'], { calls: number; ms: number }>> = {
     forwarded: { calls: 0, ms: 0 },
     probed: { calls: 0, ms: 0 },
+    waited: { calls: 0, ms: 0 },
     refused: { calls: 0, ms: 0 },
   }
   readonly #nowMs: () => number

@@ -159,6 +159,7 @@ function factsOf(
       holdsLocksAtHome: false,
       areSettingsKnown: true,
       hasValidMaxAge: true,
+      isExact: true,
       isSerializable: false,
       keepsSnapshot: false,
       // The session has not limited itself to the rows that its database owns.
@@ -189,8 +190,10 @@ function factsOf(
       isApartFromSession: no,
       returnsBy: no,
       isReplayCertain: no,
+      hasUsedSnapshot: bond !== undefined,
       hasOldSnapshot: no,
-      hasUnusedSnapshot: no,
+      hasEarlySnapshot: no,
+      mayRenewSnapshot: no,
       wouldReplayAtHome: no,
     },
     database: {
@@ -213,12 +216,15 @@ function factsOf(
       // How many of the two databases have a copy of all tenants.
       completeOwners: () => (['none', 'some', 'all'] as const)[placement.complete.length] ?? 'all',
       hasOwners: yes,
+      hasOneSource: () => isComplete,
       completeCopy: () => (placement.complete.length > 0 ? 'current' : undefined),
     },
     statement: {
       isQuery: true,
       isReadLater: false,
       isAtomic: true,
+      takesSnapshot: yes,
+      isInBlock: () => bond !== undefined,
       isRejected: false,
       canTakeOwnedRows: analysis.queueTenant !== undefined,
       rewinds: false,

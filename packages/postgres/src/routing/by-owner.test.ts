@@ -57,6 +57,7 @@ const USUAL = {
   mayLeave: true,
   regional: undefined,
   isSerializable: false,
+  isExact: false,
   hasOldSnapshot: false,
   keepsToOwned: false,
 }
@@ -67,6 +68,7 @@ function factsOf(at) {
       hasTenant: at.hasTenant,
       areSettingsKnown: true,
       isSerializable: at.isSerializable,
+      isExact: at.isExact,
       keepsToOwned: at.keepsToOwned,
       regional: [],
     },
@@ -76,20 +78,24 @@ function factsOf(at) {
       regional: at.regional,
       isApartFromSession: () => false,
       hasOldSnapshot: () => at.hasOldSnapshot,
+      hasEarlySnapshot: () => at.hasEarlySnapshot,
+      mayRenewSnapshot: () => true,
     },
     database: {
       state: at.mayOwnAll ? 'owner' : at.copy === 'absent' ? 'absent' : 'complete',
       ownsAll: false,
       hasChecks: true,
+      hasChecksForTenants: true,
       isReading: at.isReading,
       hasPolled: at.hasPolled,
       hasLatest: at.hasLatest,
       isHome: () => at.isAtHome,
       isCurrent: () => at.copy === 'current',
       isFollowing: () => !at.mayLackGlobalRows,
+      hasOneSource: () => at.holder === undefined,
     },
     statement: { isQuery: true, isAtomic: true, isOverdue: () => at.isOverdue },
-    answers: {},
+    answers: { holderOf: () => at.holder },
   }
 }
 
@@ -98,7 +104,13 @@ function routeIn(analysis, situation) {
   return routeByOwner({ analysis, facts: factsOf(at), owner: at.owner, completeCopy: at.completeCopy })
 }
 
-const GOES = { owner: 'go-to-owner', home: 'go-home', 'session-database': 'go-back', 'complete-copy': 'forward' }
+const GOES = {
+  owner: 'go-to-owner',
+  home: 'go-home',
+  'session-database': 'go-back',
+  'complete-copy': 'forward',
+  'new-snapshot': 'restart',
+}
 
 function outcome(analysis, situation): string {
   const result = routeIn(analysis, situation)
@@ -126,6 +138,7 @@ describe('the decision', () => {
   const [GO, NO] = ['go-to-owner', '0A000']
   const [here, elsewhere, frozen] = [{ owner: 'here' }, { owner: 'elsewhere' }, { owner: 'frozen' }] as const
   const stays = { mayLeave: false }
+  const behind = { isExact: true, hasLatest: false }
 
   it.each<[keyof typeof STATEMENTS, object, string, string, string]>([
     ['insert', { ...elsewhere, keepsToOwned: true }, GO, GO, GO],
@@ -160,6 +173,22 @@ describe('the decision', () => {
     ['read', { ...elsewhere, hasOldSnapshot: true }, GO, GO, GO],
     ['read', { owner: 'unasked' }, 'run', 'look-up', 'look-up'],
     ['read', { owner: 'missing' }, 'run', 'wait', NO],
+    ['read', { ...behind, ...here }, 'run', 'run', 'run'],
+    ['read', { ...behind, ...elsewhere }, 'wait', GO, GO],
+    ['read', { ...behind, ...elsewhere, mayLackGlobalRows: true }, GO, GO, GO],
+    ['read', { ...behind, ...elsewhere, holder: 'unproven' }, 'ask', GO, GO],
+    ['read', { ...behind, ...elsewhere, holder: 'current' }, 'run', GO, GO],
+    ['read', { ...behind, ...frozen }, GO, GO, GO],
+    ['read', { ...behind, owner: 'unasked' }, 'look-up', 'look-up', 'look-up'],
+    ['read', { ...behind, owner: 'missing' }, 'wait', 'wait', NO],
+    ['read', { ...behind, ...elsewhere, isExact: false }, 'run', GO, GO],
+    ['open read', behind, 'wait', 'wait', NO],
+    ['open read', { ...behind, hasTenant: true }, 'wait', 'wait', NO],
+    ['open read', { ...behind, isOverdue: true }, '57P03', '57P03', NO],
+    ['open read', { isExact: true }, 'run', 'wait', NO],
+    ['open read', { isExact: true, hasEarlySnapshot: true }, 'restart', 'wait', NO],
+    ['open read', { isExact: true, hasOldSnapshot: true, hasTenant: true }, NO, 'wait', NO],
+    ['copy', behind, 'run', 'wait', NO],
     ['lock', { owner: 'unasked' }, 'look-up', 'look-up', 'look-up'],
     ['lock', { owner: 'missing' }, 'run', 'wait', NO],
     ['open read', { hasPolled: false }, 'run', 'wait', 'wait'],

@@ -20,6 +20,7 @@ import type { StatementAnalysis } from '../statements/analysis.ts'
 import { actionForOwner, needsLatest, RUNS_UNPROVEN } from './demands.ts'
 import { areChecksOn, copyFor } from './facts.ts'
 import type { Facts, Situation } from './facts.ts'
+import { onCurrentCopy } from './latest.ts'
 import { refuse, run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
 import { mayGo, needsHome, regionalUseOf } from './pinning.ts'
@@ -38,7 +39,7 @@ const lookUpKeys = ({ analysis }: Situation): Route => ({ kind: 'ask', reason: '
  * 2. A statement runs here if it needs no tenant rows, if this database owns them, or if the fence can judge each inserted row.
  * 3. A statement that only an owner can serve, such as one that locks rows, goes to that owner or is refused (`atOwner`).
  * 4. A write goes to its owner if it can (`routeWrite`).
- * 5. Anything else uses this database's copy if that is current, and otherwise leaves, waits or is refused (`routeRead`).
+ * 5. Anything else uses this database's copy once that has the commits that it must see, or leaves, or is refused (`routeRead`).
  */
 export function routeByOwner(at: Situation): Route {
   const { reach, writes, pins, regional, onlyInserts, copyTenant } = at.analysis
@@ -128,9 +129,14 @@ function routeWrite(at: Situation): Route | undefined {
 /** A read uses a current copy, or else goes to its owner. */
 function routeRead(at: Situation): Route {
   const { transaction, database, statement } = at.facts
-  // `needsLatest`: the statement must not miss a row that was committed a moment ago, as a write that searches must not.
+  // `needsLatest`: the statement must not miss a row that was committed a moment ago. This database's own rows spare it the wait.
   if (at.owner === 'unasked' && needsLatest(at)) return lookUpKeys(at)
-  const copy = copyFor(at)
+  const isWaiting = needsLatest(at) && !database.hasLatest
+  // A tenant that is paused here is served as soon as its fence opens, which is sooner than its next owner's copy.
+  if (isWaiting && at.owner === 'frozen' && mayGo(at, 'owner')) return goToOwner(at, 'late-local-copy')
+  // A copy that was young enough when the statement arrived may have stopped since.
+  const found = copyFor(at)
+  const copy = found === 'current' && isWaiting && !database.isFollowing() ? 'late' : found
   // Under REPEATABLE READ, a current copy is of no use if the snapshot was taken while it lagged (`hasOldSnapshot`).
   if (copy === 'current' && !transaction.hasOldSnapshot()) return onCopy(at)
   // A healthy copy can be `late` for two sessions. One has just got an advisory lock, and must see what the last holder wrote
@@ -151,8 +157,7 @@ function routeRead(at: Situation): Route {
 function onCopy(at: Situation): Route {
   const copy = copyFor(at)
   if (copy !== 'current' || at.facts.transaction.hasOldSnapshot()) return routeWithoutCopy(at, copy)
-  // `hasLatest`: the copy has every commit from before the statement arrived.
-  return at.facts.database.hasLatest || !needsLatest(at) ? run('current-copy') : routeWithoutCopy(at, 'late')
+  return onCurrentCopy(at)
 }
 
 /** Routes a statement that no copy can answer. For example, only the owner's locks keep writers out. */

@@ -2,7 +2,6 @@
 // connection, and not on the statement's rows. Obstacles are session state that cannot move, such as temporary tables.
 
 import { routeByOwner } from './by-owner.ts'
-import { needsLatest } from './demands.ts'
 import type { Situation } from './facts.ts'
 import { refuse, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
@@ -12,19 +11,19 @@ import { refusal } from './reasons.ts'
  * Makes the last checks of a route, and returns it unless one of them intervenes:
  *
  * 1. Any route but a plain `run` first waits for the database's outstanding responses.
- * 2. A statement that would run on too old a snapshot restarts its transaction, if that is possible.
- * 3. A transaction that would leave is routed again as one that must stay, if its session has obstacles.
+ * 2. A transaction that would leave is routed again as one that must stay, if its session has obstacles.
  */
 export function confirmed(at: Situation, outcome: Route): Route {
   const { session, transaction, answers } = at.facts
-  if (outcome.kind === 'run' && !needsNewSnapshot(at)) return outcome
+  if (outcome.kind === 'run') return outcome
   // Earlier responses may end the transaction, or show that it has written.
   if (!transaction.isAnswered) return wait('responses')
-  if (outcome.kind === 'run')
-    return transaction.mayBeginAgain ? { kind: 'go', to: 'new-snapshot', reason: 'needs-latest-rows' } : outcome
-  // Going to the owner of a frozen tenant only means waiting here, and a return to the session's own database loses no state.
+  // Going to the owner of a frozen tenant only means waiting here, and neither a return nor a new snapshot loses state.
   const leaves =
-    outcome.kind === 'go' && (outcome.to === 'owner' ? at.owner !== 'frozen' : outcome.to !== 'session-database')
+    outcome.kind === 'go' &&
+    (outcome.to === 'owner'
+      ? at.owner !== 'frozen'
+      : outcome.to !== 'session-database' && outcome.to !== 'new-snapshot')
   if (!leaves || !session.mayHaveObstacles || transaction.hasFailed) return outcome
   if (answers.obstacles === undefined) return { kind: 'ask', reason: 'obstacles' }
   if (answers.obstacles.length === 0) return outcome
@@ -33,14 +32,4 @@ export function confirmed(at: Situation, outcome: Route): Route {
   const staying = routeByOwner({ ...at, hasObstacles: true })
   const state = answers.obstacles.join(' and ')
   return staying.kind === 'refuse' ? refuse(refusal('session-cannot-leave', { state })) : staying
-}
-
-/**
- * Whether the copy has the latest commits now (`hasLatest`), but the transaction's snapshot may not. Under REPEATABLE READ, a
- * Parse or a look-up may have taken it earlier. It can be replaced only while the client has read nothing from it.
- */
-function needsNewSnapshot(at: Situation): boolean {
-  const { session, transaction, database } = at.facts
-  const isOnCopy = at.owner !== 'here' && at.owner !== 'frozen' && database.hasLatest && !session.keepsToOwned
-  return isOnCopy && needsLatest(at) && transaction.hasUnusedSnapshot()
 }

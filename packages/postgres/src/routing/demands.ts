@@ -1,12 +1,13 @@
 // Tells the routing rules when an ordinary replicated copy, which lags a moment, is not good enough for a statement. `SELECT ...
 // FOR UPDATE` needs the owner, the one database that may write the tenant, because a lock on a copy keeps no writer out. `UPDATE
-// ... WHERE` needs the latest rows, or it could miss one.
+// ... WHERE` needs the latest rows, or it could miss one. So does every read, unless its session has allowed older rows.
 //
 // A statement's `reach` is `none` if it uses no tenant table, and `insert` if it only inserts. `ownerOnly` describes a read that
 // only the owner can answer, as of `xmin`. `unproven` describes code that the analyzer cannot follow. A transaction `isAway` if
 // it has left its tenant's database. The owner is `missing` if this database has no row with a key that the statement names.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
+import { readsExactly } from './facts.ts'
 import type { Situation } from './facts.ts'
 
 /** What {@link actionForOwner} returns for code that the analyzer cannot follow. */
@@ -27,12 +28,16 @@ export function actionForOwner({ analysis, facts: { session, transaction }, owne
 }
 
 /**
- * Whether a statement must not miss a row that its owner has committed a moment ago. That holds if its writes depend on the
- * rows that it reads (`analysis.needsLatest`), or if it would write or lock by a key whose row may not have arrived here yet.
+ * Whether a statement needs the latest rows whatever `meridian.max_age` allows. That holds if its writes depend on the rows that
+ * it reads (`analysis.needsLatest`), or if it would write or lock by a key whose row may not have arrived here yet.
  */
-export const needsLatest = (at: Situation): boolean =>
+export const alwaysNeedsLatest = (at: Situation): boolean =>
   at.analysis.needsLatest === true ||
   (at.owner === 'missing' && (at.analysis.writes.has('tenant') || actionForOwner(at) !== undefined))
+
+/** Whether a statement must not miss a row that its owner has committed a moment ago. A plain INSERT reads no row. */
+export const needsLatest = (at: Situation): boolean =>
+  alwaysNeedsLatest(at) || (readsExactly(at.facts) && at.analysis.onlyInserts !== true)
 
 /** Whether a statement reads replicated rows, and leaves nothing behind on which the rest of its transaction could depend. */
 export function isPlainRead(analysis: StatementAnalysis): boolean {

@@ -36,6 +36,8 @@ interface SessionFacts {
   readonly areSettingsKnown: boolean
   /** `meridian.max_age`, the age that the session allows a copy to have, is a valid time. */
   readonly hasValidMaxAge: boolean
+  /** The session has not allowed older rows by that setting, so it must see every commit from before its statement arrived. */
+  readonly isExact: boolean
   readonly isSerializable: boolean
   /** All statements of the transaction read one snapshot, as under REPEATABLE READ. */
   readonly keepsSnapshot: boolean
@@ -97,10 +99,17 @@ export interface TransactionFacts {
   returnsBy(key: Key): boolean
   /** A replay could not fail: it would repeat no statement whose result has told the client anything about rows. */
   isReplayCertain(): boolean
-  /** The transaction keeps a snapshot that was taken while the copy was not current. */
+  /** A statement of the client has taken or used the transaction's snapshot. */
+  readonly hasUsedSnapshot: boolean
+  /** The transaction keeps a snapshot that was taken while the copy was older than the session allows. */
   hasOldSnapshot(): boolean
-  /** The transaction keeps a snapshot from which the client has read nothing yet, so that it could begin again. */
-  hasUnusedSnapshot(): boolean
+  /** The transaction keeps a snapshot that was taken before the copy was known to have the latest commits (`hasLatest`). */
+  hasEarlySnapshot(): boolean
+  /**
+   * The transaction may begin again for a newer snapshot, which it does only once. It has not used its snapshot, or belongs to
+   * an exact session and has only read. The replay then has to get the same results.
+   */
+  mayRenewSnapshot(): boolean
   /** If the fence refused this statement for a global write, the proxy would certainly replay the transaction at the home. */
   wouldReplayAtHome(): boolean
 }
@@ -132,13 +141,16 @@ interface DatabaseFacts {
   readonly isCatalogOlderThanPause: boolean
   /** The last poll was sent after the statement had arrived. */
   readonly hasPolled: boolean
-  /** The copy has every commit from before the statement arrived, and not only those older than `meridian.max_age`. */
+  /**
+   * The copy has every commit from before the statement arrived. If an exact session keeps a snapshot, the first statement of
+   * its transaction counts, as in PostgreSQL.
+   */
   readonly hasLatest: boolean
   /** The copy may lack commits from before the session got its last advisory lock. */
   readonly isOlderThanLock: boolean
   /** Undefined while no home is known. */
   isHome(): boolean | undefined
-  /** The copy is complete, and recent enough for this session. */
+  /** The copy is complete, and young enough for this session. An exact session also needs `hasLatest` to read it. */
   isCurrent(): boolean
   /** A recent poll has found the copy complete and within the default age, so it follows all other databases. */
   isFollowing(): boolean
@@ -148,6 +160,8 @@ interface DatabaseFacts {
   completeOwners(): 'all' | 'some' | 'none'
   /** Some owner of tenants has a database at the moment. */
   hasOwners(): boolean
+  /** The copy is complete, and follows a single other owner. */
+  hasOneSource(): boolean
   /** The state of another owner's copy of all tenants. Undefined if there is none. */
   completeCopy(): 'current' | 'late' | undefined
 }
@@ -160,6 +174,10 @@ interface StatementFacts {
   readonly isReadLater: boolean
   /** The text is a single query or data change. */
   readonly isAtomic: boolean
+  /** The text may take a snapshot, unlike BEGIN or SET. */
+  takesSnapshot(): boolean
+  /** Further statements may follow in the same transaction, which has a BEGIN or is a batch of several. */
+  isInBlock(): boolean
   /** The database is certain to reject the statement, because its transaction has failed. */
   readonly isRejected: boolean
   /** The statement takes rows by SKIP LOCKED, and the proxy can make it skip the rows of other owners too. */
@@ -281,6 +299,9 @@ export interface Situation extends Owned {
  */
 export const areChecksOn = ({ session, database }: Facts): boolean =>
   session.hasTenant ? database.hasChecksForTenants : database.hasChecks
+
+/** Whether the session's statements must see every commit that was acknowledged before they arrived. */
+export const readsExactly = (facts: Facts): boolean => facts.session.isExact && areChecksOn(facts)
 
 /**
  * Whether a statement calls `meridian.owns`, which tells whether the running database owns a tenant, and would get its answer

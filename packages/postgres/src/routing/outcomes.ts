@@ -25,8 +25,8 @@ interface Run {
     /** The session has limited itself to this database's own tenants, by `SET meridian.rows = 'owned'`. */
     | 'owned-rows-only'
     | 'current-copy'
-    /** The database lacks some tenants, but has every earlier commit of those that the statement reads. */
-    | 'partial-copy'
+    /** The database has every earlier commit of the tenants that the statement reads, though perhaps not of others. */
+    | 'tenant-copies'
     /** The database's triggers refuse each row of a tenant that it does not own. */
     | 'fence-decides'
     | 'checks-are-off'

@@ -14,12 +14,12 @@
 //
 // 1. The session's settings.
 // 2. Look-ups, which find the tenants of rows that the statement names by their keys, as in `WHERE id = 7`.
-// 3. Probes, which are queries with the statement's own conditions, if it would otherwise be forwarded or refused.
+// 3. Probes, which are queries with the statement's own conditions, if it would otherwise wait, be forwarded or be refused.
 // 4. Obstacles, which are session state that cannot move, such as temporary tables, if the transaction is about to leave.
 // 5. Whether some database has current copies of the tenants of a read that would be refused (`partial-copy.ts`).
 //
 // `routeByOwner` is pure, so it is called again whenever more is known. `routePart` first tries it with an unknown owner, which
-// is enough for most reads. `routeFound` calls it with the owner that the statement's values name, and again with the owner that
+// is enough for a read that allows older rows. `routeFound` calls it with the owner that the statement's values name, and again with the owner that
 // probes have found. `confirmed.ts` calls it once more if obstacles keep the session from leaving.
 //
 // A `Situation` is a part with the facts and its `owner`: `here`, `elsewhere`, `frozen` (here, but paused, as for a move),
@@ -34,7 +34,7 @@ import type { StatementAnalysis } from '../statements/analysis.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
 import { confirmed } from './confirmed.ts'
 import { isPlainRead } from './demands.ts'
-import { areChecksOn, asksOwnership, copyFor } from './facts.ts'
+import { areChecksOn, asksOwnership, copyFor, readsExactly } from './facts.ts'
 import type { Facts, ProbeExtent, Situation } from './facts.ts'
 import { refuse, run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
@@ -61,10 +61,13 @@ export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   }
   const special = routeBack(unknown) ?? routeWorker(unknown)
   if (special !== undefined) return special
-  // First try without knowing the owner. A current copy answers a plain read whoever owns the rows, which saves the look-ups.
+  // First try without knowing the owner. A copy that has all commits that the session must see answers a plain read whoever owns
+  // the rows, which saves the look-ups.
   // Only the answer `run` is kept. Any other may change once the owner is known, so `routeFound` decides again.
   const onlyReads = !writes.has('tenant') && unproven === undefined && analysis.needsLatest !== true
-  const forAnyOwner = onlyReads ? routeByOwner(unknown) : undefined
+  const mayRunOnCopy =
+    onlyReads && (facts.database.hasLatest || !readsExactly(facts) || reach === 'none' || facts.session.keepsToOwned)
+  const forAnyOwner = mayRunOnCopy ? routeByOwner(unknown) : undefined
   if (forAnyOwner?.kind === 'run') return mayLeaveOut(unknown) ? leftOutUnlessStale(unknown, forAnyOwner) : forAnyOwner
 
   const found = findOwner(unknown)
@@ -122,8 +125,8 @@ function searchOwners(at: Situation): Situation | Route {
 }
 
 /**
- * Routes by the owner that the statement's values name. If the statement would then be forwarded, be refused, or wait out an
- * outage, probes may still find a single owner of its rows, and the statement is routed again by that owner.
+ * Routes by the owner that the statement's values name. If the statement would then be forwarded, be refused, or wait for the
+ * copy, probes may still find a single owner of its rows, and the statement is routed again by that owner.
  */
 function routeFound(at: Situation): Route {
   const outcome = routeByOwner(at)
@@ -180,8 +183,12 @@ function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
   if (outcome.kind === 'wait') {
     // The copy is still late after a fresh poll, and does not follow all owners, so waiting is unlikely to end soon.
     const isOutage = copyFor(at) === 'late' && database.hasPolled && !database.isFollowing()
+    // Local probes cost less than the round trip of the barrier. A block that keeps its snapshot passes that in any case.
+    const awaitsBarrier =
+      outcome.reason === 'copy' && readsExactly(at.facts) && !(session.keepsSnapshot && at.facts.statement.isInBlock())
+    if (!isOutage) return awaitsBarrier && !writesOrLocksItself(at) ? 'local' : undefined
     // A probe that is unlikely to help must not take the transaction's snapshot before the copy has caught up.
-    if (!isOutage || (session.keepsSnapshot && !isLocal)) return undefined
+    if (session.keepsSnapshot && !isLocal) return undefined
   } else if (outcome.kind !== 'refuse' && !isForwarding(outcome)) return undefined
   // This statement reads what only an owner has (`ownerOnly`, such as `xmin`) of any tenant, which works only by chance unless
   // global rows select its tenants.
@@ -192,9 +199,13 @@ function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
   return (outcome.kind === 'refuse' || writesOrLocks(at)) && mayAskOwners(at) ? 'remote' : 'local'
 }
 
+const writesOrLocksItself = ({ analysis: { writes, locks } }: Situation): boolean => writes.size + locks.size > 0
+
 /** Whether a statement writes or locks rows, or its transaction has written some. A complete copy need not own those. */
-const writesOrLocks = ({ analysis: { writes, locks }, facts: { transaction } }: Situation): boolean =>
-  writes.size + locks.size > 0 || (transaction.isOpen && (transaction.hasWritten || transaction.hasWrittenGlobal))
+function writesOrLocks(at: Situation): boolean {
+  const { isOpen, hasWritten, hasWrittenGlobal } = at.facts.transaction
+  return writesOrLocksItself(at) || (isOpen && (hasWritten || hasWrittenGlobal))
+}
 
 const locksAnyTenant = ({ analysis }: Situation): boolean => analysis.locks.has('tenant') && analysis.reach === 'open'
 

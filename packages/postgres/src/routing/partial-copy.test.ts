@@ -23,12 +23,12 @@ function routeOf({ name = 'no-complete-copy', holders = { values: 'current' }, i
 }
 
 it.each<[object, string]>([
-  [{}, 'partial-copy'],
-  [{ name: 'read-after-write' }, 'partial-copy'],
-  [{ name: 'read-tied-to-region' }, 'partial-copy'],
+  [{}, 'tenant-copies'],
+  [{ name: 'read-after-write' }, 'tenant-copies'],
+  [{ name: 'read-tied-to-region' }, 'tenant-copies'],
   [{ name: 'owns-not-forwarded' }, 'owns-not-forwarded'],
   [{ holders: {} }, 'no-complete-copy'],
-  [{ holders: { remote: 'current' } }, 'partial-copy by remote probes'],
+  [{ holders: { remote: 'current' } }, 'tenant-copies by remote probes'],
   [{ holders: { values: 'unproven' } }, 'tenant-copies'],
   [{ holders: { values: 'unproven' }, isOverdue: true }, 'copy-is-late'],
   [{ holders: { values: ELSEWHERE } }, 'needs-tenant-copies'],

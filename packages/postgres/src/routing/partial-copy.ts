@@ -7,14 +7,11 @@
 // commit of its tenants from before it arrived, which takes a round trip. `part.ts` tries this only in place of a refusal.
 
 import { confirmed } from './confirmed.ts'
-import { actionForOwner, isPlainRead } from './demands.ts'
 import type { Situation } from './facts.ts'
-import { refuse, run } from './outcomes.ts'
+import { mayUseTenantCopies, onTenantCopies } from './latest.ts'
 import type { Route } from './outcomes.ts'
 import { mayGo } from './pinning.ts'
-import { refusal } from './reasons.ts'
 import type { RefusalName } from './reasons.ts'
-import { causeOf, remedyOf } from './without-copy.ts'
 
 /** The refusals that mean only that a copy of all tenants is out of reach. */
 const FOR_LACK_OF_COPY: ReadonlySet<RefusalName> = new Set([
@@ -26,20 +23,14 @@ const FOR_LACK_OF_COPY: ReadonlySet<RefusalName> = new Set([
 /** Returns the route to a database that has the statement's tenants, if that can replace `outcome`, and otherwise `outcome`. */
 export function orPartialCopy(at: Situation, outcome: Route): Route {
   const { analysis, facts } = at
-  const { session, transaction, statement, answers } = facts
-  if (outcome.kind !== 'refuse' || !FOR_LACK_OF_COPY.has(outcome.reason)) return outcome
-  if (!statement.isAtomic || !isPlainRead(analysis) || actionForOwner(at) !== undefined) return outcome
-  // A snapshot that is kept would be older than the commits for which the statement waits.
-  if (session.keepsSnapshot || transaction.hasFailed) return outcome
+  const { transaction, answers } = facts
+  if (outcome.kind !== 'refuse' || !FOR_LACK_OF_COPY.has(outcome.reason) || !mayUseTenantCopies(at)) return outcome
   // The statement's own values come first, because probes may have to be repeated.
   for (const extent of [undefined, 'remote', 'local'] as const) {
+    const here = onTenantCopies(at, extent)
+    if (here !== undefined) return here
     const holder = answers.holderOf(analysis, extent)
-    if (holder === 'current') return extent ? { ...run('partial-copy'), reliesOnProbes: extent } : run('partial-copy')
-    if (holder === 'unproven')
-      return statement.isOverdue()
-        ? refuse(refusal('copy-is-late', { cause: causeOf(at), remedy: `${remedyOf(at)}.` }))
-        : { kind: 'ask', reason: 'tenant-copies', part: analysis, extent }
-    if (holder !== undefined && mayGo(at, 'probed-owner'))
+    if (typeof holder === 'object' && mayGo(at, 'probed-owner'))
       return confirmed(at, { kind: 'go', to: 'owner', key: holder.key, reason: 'needs-tenant-copies' })
   }
   // An earlier read has led the transaction to an owner that has only some of the keys. The others are most likely those of the

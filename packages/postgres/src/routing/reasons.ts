@@ -81,7 +81,7 @@ export const REFUSALS = {
   },
   'old-snapshot': {
     code: '0A000',
-    when: "A `REPEATABLE READ` transaction outside the proxy's region reads other tenants, and took its snapshot before that database's copy had their latest rows.",
+    when: "A `REPEATABLE READ` transaction that has named a tenant, or has left the proxy's region, reads tenants of other owners. Its snapshot may lack their latest rows, and it cannot begin again, as after a write.",
     message: OLD_SNAPSHOT,
     hint: '{remedy}',
     remedy: `${NAME_TENANT}, or use \`READ COMMITTED\`. A session with a tenant can also allow older rows with \`meridian.max_age\`.`,
@@ -323,7 +323,7 @@ export const REFUSALS = {
   },
   'snapshot-before-copy': {
     code: '40001',
-    when: "A `REPEATABLE READ` transaction took its snapshot while the region's copy lagged, and now reads other regions' tenants.",
+    when: "A `REPEATABLE READ` transaction took its snapshot while the region's copy lagged, and now reads other regions' tenants. It cannot begin again, as after a write.",
     message: OLD_SNAPSHOT,
     hint: 'Run the transaction again.',
   },
@@ -398,7 +398,7 @@ export const ROUTES = {
     "The transaction has left its session's database, and returns there for a local table or a notification.",
   'advisory-lock': 'The statement only takes or releases advisory locks. It runs at the home, on a second connection.',
   'needs-latest-rows':
-    'A write under `REPEATABLE READ` needs a newer snapshot than the one from which nothing was read yet. Its transaction begins again in the same database.',
+    "A `REPEATABLE READ` transaction has taken its snapshot before the copy had the other regions' latest commits. It begins again in the same database.",
 } as const satisfies Record<string, string>
 
 /** @internal */

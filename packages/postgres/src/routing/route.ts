@@ -15,6 +15,7 @@ import { partsOf } from '../statements/parts.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
 import { areChecksOn } from './facts.ts'
 import type { Facts } from './facts.ts'
+import { onNamedTenant, routeFirstSnapshot } from './latest.ts'
 import { run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
 import { routePart } from './part.ts'
@@ -31,7 +32,8 @@ export function route(analysis: StatementAnalysis, facts: Facts): Route {
   const ofLock = routeLockStatement(facts)
   if (ofLock !== undefined) return ofLock
   const ofRows = routeRows(analysis, facts)
-  return ofRows.kind === 'run' ? routeUses(analysis, facts, ofRows) : ofRows
+  const outcome = ofRows.kind === 'run' ? routeUses(analysis, facts, ofRows) : ofRows
+  return outcome.kind === 'run' ? (routeFirstSnapshot(facts) ?? outcome) : outcome
 }
 
 /**
@@ -43,7 +45,7 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   // PostgreSQL rejects the statement anyway, because its transaction has failed.
   if (statement.isRejected) return run('transaction-has-failed')
   if (database.ownsAll) return run('owns-all-tenants')
-  if (usesOnlyNamedTenant(analysis, facts)) return run('named-tenant')
+  if (usesOnlyNamedTenant(analysis, facts)) return onNamedTenant(analysis, facts)
 
   // A policy such as `tenant_id = current_setting('app.tenant')` confines the statement (`bySettings`). `narrowed` is the
   // analysis with that setting's value, and undefined until the proxy has fetched it.
@@ -64,7 +66,8 @@ function routeParts(analysis: StatementAnalysis, narrowed: StatementAnalysis, fa
   let outcome: Route | undefined
   for (const part of partsOf(narrowed)) {
     // If the part is the whole statement, `routeRows` has already tested it for the named tenant.
-    const ofPart = part !== analysis && usesOnlyNamedTenant(part, facts) ? run('named-tenant') : routePart(part, facts)
+    const ofPart =
+      part !== analysis && usesOnlyNamedTenant(part, facts) ? onNamedTenant(part, facts) : routePart(part, facts)
     if (ofPart.kind !== 'run') return ofPart
     outcome = outcome === undefined ? ofPart : { ...outcome, ...ofPart }
   }

@@ -9,7 +9,7 @@
 // In a `Situation`, the `owner` of the statement's rows is `elsewhere` if it is one other database, `missing` if a key has no row
 // here, and `unknown` if no single one can be named. `completeCopy` is the state of another owner's copy of all tenants, if any.
 
-import { needsLatest } from './demands.ts'
+import { alwaysNeedsLatest } from './demands.ts'
 import { asksOwnership } from './facts.ts'
 import type { Situation } from './facts.ts'
 import { refuse, wait } from './outcomes.ts'
@@ -51,7 +51,7 @@ export function routeWithoutCopy(at: Situation, copy: 'current' | 'late' | 'abse
   }
   if (!statement.isOverdue()) return wait('copy')
   // Older rows are no remedy for a statement that must see the latest commits, such as an UPDATE that searches for its rows.
-  const remedy = needsLatest(at) ? `${remedyOf(at)}.` : `${remedyOf(at)}. ${ALLOW_OLDER_ROWS}`
+  const remedy = alwaysNeedsLatest(at) ? `${remedyOf(at)}.` : `${remedyOf(at)}. ${ALLOW_OLDER_ROWS}`
   return refuse(refusal('copy-is-late', { cause: causeOf(at), remedy }))
 }
 
@@ -64,9 +64,9 @@ function refusalOfSnapshot(at: Situation): Refusal {
   const [cause, remedy] = [causeOf(at), `${remedyOf(at)}, or use READ COMMITTED.`]
   // `isAway`: the proxy has led the transaction out of its session's or tenant's database.
   if (transaction.isAway) return refusal('old-snapshot', { cause, remedy })
-  // A session that has named a tenant may run outside the proxy's own (reading) database. Writers wait only for the copy in
-  // that database, so only there can a retry succeed.
-  return session.hasTenant && !database.isReading
+  // A session that has named a tenant takes its snapshot without waiting for the copy. So a retry can succeed only if it allows
+  // older rows, and runs in the proxy's own (reading) database, for whose copy writers wait.
+  return session.hasTenant && (session.isExact || !database.isReading)
     ? refusal('old-snapshot', { cause, remedy: `${remedy} ${ALLOW_OLDER_ROWS}` })
     : refusal('snapshot-before-copy', { cause })
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { answeringServer } from '../../test/answering-server.ts'
-import { brokenBy } from './broken-statements.ts'
+import { brokenBy, refusalOf } from './broken-statements.ts'
 
 const remedy = (text, ...tables) => ({
   kind: '',
@@ -34,12 +34,13 @@ function preview(statements, directory = [], isSecond = false) {
 it('prints three forwarded statements and each remedy once, and lists all with their remedies', async () => {
   const remedies = [CONDITION, CONDITION, MEMBERS, MEMBERS, MEMBERS]
   const { crossings, forwardedStatements } = await preview(remedies.map((each, n) => statement(`table t${n}`, [each])))
-  expect(crossings).toEqual([
+  // The same statements would wait in `eu`.
+  expect(crossings.filter((line) => !line.includes(' wait'))).toEqual([
     expect.stringMatching(/: table t0 \[.*\] Add a condition.$/),
     expect.stringMatching(/: table t1 \[.*\]$/),
     expect.stringMatching(/: table t2 \[.*\]$/),
     'and 2 rarer statements, which --json lists',
-    'advice for 3 statements with 3 calls: Make members a directory table.',
+    'advice for 3 statements with 6 calls: Make members a directory table.',
     '  members: id',
     '  meridian schema kind shop members --to directory',
   ])
@@ -62,4 +63,26 @@ it('does not repeat the advice to make a directory table that exists', async () 
     forwardedStatements: [{ text: 'half cured', remedies: [CONDITION] }, { text: 'not cured' }],
     advice: [{ remedy: { text: 'Make both.' } }],
   })
+})
+
+it('names the statements that the first move would make wait, and stops for a frequent one that has a remedy', async () => {
+  const statements = [
+    { ...statement('table members', [MEMBERS]), calls: 100 },
+    { ...statement('by a login', [{ ...remedy('No change is needed.'), kind: 'none' }]), calls: 500 },
+    statement('typed by hand', [CONDITION]),
+    { ...statement('by a key', [CONDITION]), need: 'row-in-copy' },
+  ]
+  const { server, range, signal } = answeringServer({ ReadUsage: { statements: { statements, countedMs: 1e9 } } })
+  const from = { ...range, standbys: ['eu'] }
+  const changes = [{ from, to: { owner: 'eu', standbys: [range.owner] } }]
+  const outcome = { home: undefined, changes, staying: () => [from] }
+  const mixed = Promise.resolve({ mixedWrites: [] })
+  const { crossings, waitingStatements } = await brokenBy(server, 'shop', outcome, mixed, Promise.resolve([]), signal)
+  expect(new Set(waitingStatements.map(({ text }) => text))).toEqual(
+    new Set(['by a login', 'table members', 'typed by hand']),
+  )
+  expect(crossings.join('\n')).toMatch(/^would wait .*: table members .*max_age.*members --to directory$/s)
+  expect(refusalOf([], waitingStatements)?.summary).toMatch(/^1 statement .* would wait .* --force$/)
+  const rare = waitingStatements.filter(({ text }) => text !== 'table members')
+  expect(refusalOf([], rare)).toBeUndefined()
 })

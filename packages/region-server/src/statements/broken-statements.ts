@@ -17,10 +17,14 @@ const NAMED_MAX = 10
 const SAMPLE_MAX = 3
 /** Counts of a shorter time miss daily jobs. */
 const TELLING_MS = 24 * 3_600_000
+/** A statement that would wait stops a move only from this many calls on, so that a query typed by hand does not. */
+const FREQUENT_CALLS = 100
 
 export type StatementParts = GatherParts & Pick<ServerParts, 'wallMs'>
 
 const REFUSED = 'would be refused in'
+const WAITING = 'would wait for a round trip to the other owners in'
+const ALLOW_OLDER_ROWS = `A role that may read rows up to 2 s old does not wait: ALTER ROLE ... SET meridian.max_age = '2s'`
 
 const lineOf = (fate: string, { text, region, why, effect, calls, remedies }: BrokenStatement): string =>
   [
@@ -54,7 +58,7 @@ function linesOf(fate: string, statements: readonly BrokenStatement[], limit = S
 /** The statements as the response lists them, and three kinds of warnings. */
 interface Broken extends Pick<
   PlaceTenantsResponse,
-  'brokenStatements' | 'riskyStatements' | 'forwardedStatements' | 'advice'
+  'brokenStatements' | 'riskyStatements' | 'forwardedStatements' | 'waitingStatements' | 'advice'
 > {
   readonly refusals: string[]
   /** The statements that would cross the WAN, and the advice. */
@@ -64,7 +68,7 @@ interface Broken extends Pick<
 }
 
 /**
- * The statements of real traffic that would be refused or forwarded after the outcome, and warnings that name them.
+ * The statements of real traffic that would be refused, be forwarded or wait after the outcome, and warnings that name them.
  *
  * @param mixed the home's counts for the tenants that part from it. A proxy does not record for which tenant a transaction has
  * written global rows, so such a transaction is only a warning if the home has counted none for these tenants.
@@ -84,6 +88,7 @@ export async function brokenBy(
   const broken: BrokenStatement[] = []
   const risky: BrokenStatement[] = []
   const forwarded: BrokenStatement[] = []
+  const waiting: BrokenStatement[] = []
   const ofMixed: BrokenStatement[] = []
   const unknown: string[] = []
   const young = new Map<RegionId, number>()
@@ -99,7 +104,7 @@ export async function brokenBy(
       for (const { need, route, dependsOnRows, agoMs, ...statement } of stillToCure(seen.statements, await directory)) {
         const fate = fateOf({ need, route, dependsOnRows })
         if (fate === undefined) continue
-        const list = { forwarded, risky, refused: need === 'mixed-write' ? ofMixed : broken }[fate.kind]
+        const list = { forwarded, waiting, risky, refused: need === 'mixed-write' ? ofMixed : broken }[fate.kind]
         list.push({
           ...withCommands(statement, keyspace),
           region,
@@ -115,19 +120,20 @@ export async function brokenBy(
   const { mixedWrites, countedSinceWallMs, canCommitMixed } = await mixed
   const twoPhase = canCommitMixed === true ? ofMixed.splice(0) : []
   if (mixedWrites.length > 0 || countedSinceWallMs === undefined) broken.push(...ofMixed.splice(0))
-  for (const list of [broken, risky, forwarded, ofMixed, twoPhase])
+  for (const list of [broken, risky, forwarded, waiting, ofMixed, twoPhase])
     list.sort((a, b) => b.calls - a.calls || a.text.localeCompare(b.text) || a.region.localeCompare(b.region))
   const age =
     'statements that name no tenant may be refused after this change, because their rows may then be in several databases, as for an UPDATE of all tenants. ' +
     `${broken.length + risky.length + ofMixed.length + unknown.length === 0 ? 'No recorded statement would be refused, but the' : 'The'} proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. ` +
     'To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run'
-  const harmless = [...risky, ...forwarded].filter((each) => !needsRemedy(each))
-  const advice = adviceFor([...broken, ...risky, ...forwarded], keyspace)
+  const harmless = [...risky, ...forwarded, ...waiting].filter((each) => !needsRemedy(each))
+  const advice = adviceFor([...broken, ...risky, ...forwarded, ...waiting], keyspace)
   return {
     advice,
     riskyStatements: risky.slice(0, LISTED_MAX),
     brokenStatements: broken.slice(0, LISTED_MAX),
     forwardedStatements: forwarded.slice(0, LISTED_MAX),
+    waitingStatements: waiting.slice(0, LISTED_MAX),
     refusals: [
       ...linesOf(REFUSED, broken, NAMED_MAX),
       ...linesOf('may be refused in', risky.filter(needsRemedy), NAMED_MAX),
@@ -135,6 +141,8 @@ export async function brokenBy(
     ],
     crossings: [
       ...linesOf('would be forwarded across the WAN from', forwarded.filter(needsRemedy)),
+      ...linesOf(WAITING, waiting.filter(needsRemedy), NAMED_MAX),
+      ...(waiting.some(needsRemedy) ? [ALLOW_OLDER_ROWS] : []),
       ...(harmless.length > 0
         ? [
             `${counted(harmless.length, 'other statement')} would need another region only for missing rows, or for the rows of that region. --json lists them`,
@@ -151,12 +159,23 @@ export async function brokenBy(
   }
 }
 
-/** For a request without `force`. */
-export function refusalOf(broken: readonly BrokenStatement[]): { summary: string; error: MeridianError } {
-  const summary =
-    `${counted(new Set(broken.map(({ text }) => text)).size, 'statement')} that the application has run would be refused afterwards. ` +
-    'Name the tenant in the WHERE, split the transaction, or proceed anyway with --force'
+/** Returns why a request without `force` is refused, if it is. */
+export function refusalOf(
+  broken: readonly BrokenStatement[],
+  waiting: readonly BrokenStatement[],
+): { summary: string; error: MeridianError } | undefined {
+  const slow = waiting.filter((each) => each.calls >= FREQUENT_CALLS && needsRemedy(each))
+  const [statements, fate, harm] =
+    broken.length > 0
+      ? [broken, REFUSED, 'would be refused afterwards. Name the tenant in the WHERE, split the transaction']
+      : [slow, WAITING, 'often would wait for other regions afterwards. Follow the remedies']
+  if (statements.length === 0) return undefined
+  const count = counted(new Set(statements.map(({ text }) => text)).size, 'statement')
+  const summary = `${count} that the application has run ${harm}, or proceed anyway with --force`
   // A long error is cut on its way.
-  const lines = [`${summary}. --dry-run lists them`, ...broken.slice(0, NAMED_MAX).map((each) => lineOf(REFUSED, each))]
+  const lines = [
+    `${summary}. --dry-run lists them`,
+    ...statements.slice(0, NAMED_MAX).map((each) => lineOf(fate, each)),
+  ]
   return { summary, error: new MeridianError('INVALID_ARGUMENT', lines.join('\n')) }
 }

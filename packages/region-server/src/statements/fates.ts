@@ -4,9 +4,12 @@ import type { Outcome } from '../home/home-copies.ts'
 import type { Placement } from '../tenants/placement.ts'
 import { lostNeeds, offerTo } from './lost-needs.ts'
 
-/** What a change of placement does to a statement. A `risky` one is refused only for certain rows. `effect` says when, and why. */
+/**
+ * What a change of placement does to a statement. A `risky` one is refused only for certain rows, and a `waiting` one
+ * waits for other regions' latest commits. `effect` says when, and why.
+ */
 interface Fate {
-  readonly kind: 'refused' | 'risky' | 'forwarded'
+  readonly kind: 'refused' | 'risky' | 'forwarded' | 'waiting'
   readonly effect: string
 }
 
@@ -69,6 +72,9 @@ export function fatesOf(ranges: readonly Placement[], outcome: Outcome): (region
     }
     return (statement) => {
       const fate = atWorst(statement)
+      // A statement that needs all tenants can no longer do without the other owners, even if its database has their copies.
+      const split = statement.need === 'complete-copy' ? lost.get('one-owner') : undefined
+      if (fate === undefined && split !== undefined) return { kind: 'waiting', effect: split }
       if (fate?.kind !== 'refused') return fate
       // Such a statement is refused only if it names a row of a restricted tenant, through the proxy of another region.
       if (statement.need === 'row-in-copy') return { ...fate, kind: 'risky' }

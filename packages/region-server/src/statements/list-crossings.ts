@@ -15,7 +15,7 @@ const isRefused = ({ outcome }: Crossing): number => Number(outcome === 'refused
 const worstFirst = (a: Crossing, b: Crossing): number =>
   isRefused(b) - isRefused(a) || b.totalMs - a.totalMs || b.calls - a.calls || a.text.localeCompare(b.text)
 
-/** Gathers the statements that the proxies of all regions have forwarded, probed or refused. */
+/** Gathers the statements that have needed another region or were refused, from the proxies of all regions. */
 export async function listCrossings(
   server: GatherParts & Pick<ServerParts, 'nodesOf'>,
   request: ListCrossingsRequest,

@@ -113,6 +113,7 @@ export async function placeTenants(
       brokenStatements: [],
       riskyStatements: [],
       forwardedStatements: [],
+      waitingStatements: [],
       advice: [],
     }
   if (known !== undefined)
@@ -123,8 +124,8 @@ export async function placeTenants(
   const { goals } = checked
   // Nobody reads the warnings of an automatic move, so it takes no risk.
   const broken = isAutomatic ? [...answer.brokenStatements, ...answer.riskyStatements] : answer.brokenStatements
-  // A move that would make statements of real traffic fail is refused, unless it is forced.
-  const refusal = broken.length === 0 || request.force === true ? undefined : refusalOf(broken)
+  // A move that would make statements of real traffic fail, or frequent ones wait, is refused unless it is forced.
+  const refusal = request.force === true ? undefined : refusalOf(broken, answer.waitingStatements)
   // A dry run, or a request without goals, begins no job. It only reports what would stand in the way.
   if (asked === undefined || goals.length === 0) {
     const texts = [...(refusal ? [refusal.summary] : []), ...obstacles.map(({ text }) => text)]

@@ -51,7 +51,7 @@ export function countCrossings(
     )
   register(
     'meridian_postgres_proxy_crossings_total',
-    'Statements that needed another region, by outcome: forwarded, probed or refused.',
+    'Statements that needed another region, by outcome: forwarded, probed, waited or refused.',
     ({ calls }) => calls,
   )
   register('meridian_postgres_proxy_crossing_seconds_total', 'The time that they took.', ({ ms }) => ms / 1000)

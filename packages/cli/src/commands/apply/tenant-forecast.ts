@@ -6,7 +6,10 @@ import type { CommandContext } from '../../program/program.ts'
 import { orderedList, sendOrders } from '../tenant/place.ts'
 import type { Change } from './plan.ts'
 
-type Forecast = Pick<PlaceTenantsResponse, 'brokenStatements' | 'riskyStatements' | 'forwardedStatements'> & {
+type Forecast = Pick<
+  PlaceTenantsResponse,
+  'brokenStatements' | 'riskyStatements' | 'forwardedStatements' | 'waitingStatements'
+> & {
   readonly keyspace: string
 }
 
@@ -33,7 +36,7 @@ export async function forecastTenants(
     if (change.kind !== 'place-tenants') continue
     const { keyspace } = change
     try {
-      const { warnings, brokenStatements, riskyStatements, forwardedStatements } = await sendOrders(
+      const { warnings, brokenStatements, riskyStatements, forwardedStatements, waitingStatements } = await sendOrders(
         context,
         client,
         keyspace,
@@ -42,7 +45,7 @@ export async function forecastTenants(
         },
       )
       for (const warning of warnings) context.terminal.note(printable(warning))
-      forecasts.push({ keyspace, brokenStatements, riskyStatements, forwardedStatements })
+      forecasts.push({ keyspace, brokenStatements, riskyStatements, forwardedStatements, waitingStatements })
     } catch (error) {
       context.signal.throwIfAborted()
       if (!isMeridianError(error)) throw error

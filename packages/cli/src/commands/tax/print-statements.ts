@@ -23,7 +23,7 @@ export function crossingLines(
   layout: Layout,
 ): string[] {
   const more = statements.length - limit
-  const none = `No statement was forwarded, probed or refused${unknown.length > 0 ? ' in the regions that answered' : ''}.`
+  const none = `No statement needed another region or was refused${unknown.length > 0 ? ' in the regions that answered' : ''}.`
   return [
     ...(statements.length === 0 ? [none] : []),
     ...statements.slice(0, limit).flatMap((each) => linesOf(each, layout)),

@@ -22,7 +22,7 @@ export function addTaxStatements(group: Command): void {
     .command('statements')
     .summary('List the statements that cross the WAN or are refused, and their remedies.')
     .description(
-      'Shows the statements that the proxies of PostgreSQL have forwarded to another region, probed there, or refused. ' +
+      'Shows the statements that the proxies of PostgreSQL have forwarded to another region, probed there, made to wait for its commits, or refused. ' +
         'Each has its calls, time, reason and remedy. Advises on foreign keys and directory tables, and changes nothing. ' +
         `Exits with ${EXIT_CODES.findings} if the statements of a region are missing.`,
     )

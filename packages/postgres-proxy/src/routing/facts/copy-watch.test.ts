@@ -21,7 +21,7 @@ describe('a copy lease', () => {
     ['while it runs', 11_000, leased, false],
     ['just after its end', 11_600, leased, false],
     ['long after its end', 14_000, leased, true],
-    ['that was never granted', 11_000, outdated, true],
+    ['that an exact read can do without', 11_000, outdated, false],
     ['that is unknown', 14_000, undefined, false],
   ])('tells whether a poll of the owner is newer than all reads: %s', (_, sentAtMs, copy, wanted) => {
     expect(isAfterReadsOf(viewAfter(NEVER, polled, sentAtMs), copy)).toBe(wanted)
@@ -40,19 +40,24 @@ describe('a copy lease', () => {
     expect(isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs, floorMs })).toBe(wanted)
   })
 
+  const receipt = (node: string, lsn: number, atMs = 9_900) => ({ address: node, node, lsn, atMs })
+
   it.each([
-    ['is renewed by the receipts of all sources', { us: 7, ap: 9 }, 500, 9_900],
-    ['but not before the last one is applied', { us: 7, ap: 8 }, 500, 9_500],
-    ['nor if a source has given none', { us: 7, ap: 9, sa: 1 }, 500, 9_500],
-    ['nor while the copy is incomplete', { us: 7, ap: 9 }, null, -Infinity],
-  ])('%s', (_, receipts, ageMs, wanted) => {
-    const expected = [{ atMs: 9_900, lsns: new Map(Object.entries({ us: 7, ap: 9 })) }]
-    expect(viewAfter(NEVER, { ...polled, receipts, ageMs }, 10_000, expected).leasedAtMs).toBe(wanted)
+    ['is renewed by the receipts of all sources', { receipts: { us: 7, ap: 9 } }, 9_900],
+    ['as far as the oldest that is applied', { receipts: { us: 7, ap: 8 } }, 9_700],
+    ['but not before one of each is', { receipts: { us: 6, ap: 9 } }, 9_500],
+    ['nor if a source has given none', { receipts: { us: 7, ap: 9, sa: 1 } }, 9_500],
+    ['unless that owns nothing', { receipts: { us: 7, ap: 9, sa: 1 }, followed: ['us', 'ap'] }, 9_900],
+    ['nor while the copy is incomplete', { receipts: { us: 7, ap: 9 }, ageMs: null }, -Infinity],
+  ])('%s', (_, status, wanted) => {
+    const expected = [receipt('ap', 8, 9_700), receipt('us', 7), receipt('ap', 9)]
+    expect(viewAfter(NEVER, { ...polled, ...status }, 10_000, expected).leasedAtMs).toBe(wanted)
   })
 
   it('is not renewed by receipts in the reading database, although they show that it has the latest commits', () => {
-    const expected = [{ atMs: 9_900, lsns: new Map([['eu', 7]]), isReading: true }]
-    const view = viewAfter(NEVER, { ...polled, receipts: { eu: 7 } }, 10_000, expected)
+    const view = viewAfter(NEVER, { ...polled, receipts: { eu: 7 } }, 10_000, [
+      { ...receipt('eu', 7), isReading: true },
+    ])
     expect(view).toMatchObject({ currentAtMs: 9_900, leasedAtMs: 9_500 })
   })
 })

@@ -5,7 +5,7 @@
 //
 // Two things prove how recent a copy is. Heartbeats are rows that each owner writes periodically into its replication stream. A
 // receipt is an LSN of an owner, up to which the copy has applied that owner's commits. The reading database is where this
-// proxy's sessions without a tenant run. A client must be able to read its own writes there. So while a copy lease runs, the
+// proxy's sessions without a tenant run. A client that allows older rows must still read its own writes there. So while a copy lease runs, the
 // proxy acknowledges a commit in another database only once this copy has it, or is too old to be read.
 
 import { systemClock } from '@meridian/loop'
@@ -21,6 +21,8 @@ export const SAFE_SHARE = 0.98
 const POLL_VALID_MS = COPY_LEASE.ageMs * SAFE_SHARE
 /** The interval between polls while a statement or a commit waits, ms. */
 export const COPY_EVERY_MS = 20
+/** Rows arrive together with their receipt, and are applied a moment later. So the first polls for it have this interval, ms. */
+export const FIRST_POLLS_EVERY_MS = 4
 /**
  * The fingerprint of the schema is read every `everyMs`, for as long as a session has asked for it within `wantedMs`. A result
  * counts for `countsMs`. A migration makes it due at once.
@@ -77,19 +79,21 @@ export interface Demand {
   readonly floorMs: number
 }
 
-/** For each source database, by its node name: an LSN that covers all its commits from before `atMs`. */
-export interface ExpectedReceipts {
+/** An LSN of a source database that covers all its commits from before `atMs`. */
+export interface Receipt {
+  readonly address: string
+  readonly node: string
+  readonly lsn: number
   readonly atMs: number
-  readonly lsns: ReadonlyMap<string, number>
   /**
-   * The copy is that of the reading database. The commits that wait for it judge its age only by the heartbeats, so the receipts
+   * The copy is that of the reading database. The commits that wait for it judge its age only by the heartbeats, so the receipt
    * must not extend its lease.
    */
   readonly isReading?: boolean
 }
 
-/** The most sets of receipts that are awaited at one time. The oldest are dropped. */
-const EXPECTED_MAX = 256
+/** The most receipts that are awaited at one time. The oldest are dropped. */
+const EXPECTED_MAX = 1024
 const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
 /** The view of a database whose Meridian schema is too old to report on its copy. */
 const UNCHECKED: CopyView = {
@@ -104,13 +108,12 @@ const UNCHECKED: CopyView = {
 
 /** Whether the copy is complete and recent enough for a statement at `nowMs`. */
 export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
-  // A session that allows older rows than the default (`COPY_LEASE.ageMs`, 2 s) does not rely on writers having waited for this
-  // copy.
+  // A session that allows rows older than `COPY_LEASE.ageMs` (2 s) does not rely on writers having waited for this copy.
   const atMs = maxAgeMs > COPY_LEASE.ageMs ? view.currentAtMs : view.leasedAtMs
   return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
 }
 
-/** Whether a database has a copy lease of the default age, so that it follows all other databases. */
+/** Whether a database has a copy lease, so that it follows all other databases. */
 export function hasCopyLease(view: CopyView | undefined): boolean {
   const nowMs = systemClock.nowMs()
   return (
@@ -119,18 +122,22 @@ export function hasCopyLease(view: CopyView | undefined): boolean {
 }
 
 /**
- * Whether the `poll` of another database is newer than every read of the `copy`. A read may begin at the very end of a copy lease,
- * so the poll must have been sent the length of a further lease later.
+ * Whether the `poll` of another database is newer than every read of the `copy`. A read may begin as late as a copy lease
+ * allows, so the poll must have been sent the length of a further lease later.
  */
 export const isAfterReadsOf = (poll: CopyView, copy: CopyView | undefined): boolean =>
-  copy !== undefined && poll.polledAtMs > copy.leasedAtMs + 2 * COPY_LEASE.ageMs
+  copy !== undefined && poll.polledAtMs > copy.currentAtMs + 2 * COPY_LEASE.ageMs
+
+/** Returns the time up to which the receipts prove that a database has all commits of the source with this node name. */
+const provenAtMs = (applied: CopyStatus['receipts'], node: string, expected: readonly Receipt[]): number =>
+  expected.findLast((each) => each.node === node && each.lsn <= (applied[node] ?? -1))?.atMs ?? -Infinity
 
 /** Returns the view after a poll. @param expected receipts that may prove the copy newer than its heartbeats do, oldest first */
 export function viewAfter(
   before: typeof NEVER,
   status: CopyStatus,
   sentAtMs: number,
-  expected: readonly ExpectedReceipts[] = [],
+  expected: readonly Receipt[] = [],
 ): CopyView {
   const { isOn, state, isUnread, receipts, ageMs } = status
   const { completeAtMs, currentAtMs, leasedAtMs } = before
@@ -145,13 +152,13 @@ export function viewAfter(
   // `ageMs` is the copy's age by its heartbeats. An incomplete copy has none.
   if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
   // Receipts count only if every database that the copy follows has given one.
-  const sources = Object.entries(receipts)
-  const applied = expected.findLast(
-    ({ lsns }) => sources.length > 0 && sources.every(([node, lsn = 0]) => lsn >= (lsns.get(node) ?? Infinity)),
-  )
+  const sources = status.followed ?? Object.keys(receipts)
   // The copy has all commits up to the later of two times: that which the heartbeats prove, and that which the receipts do.
-  const atMs = Math.max(sentAtMs - ageMs, Math.min(sentAtMs, applied?.atMs ?? -Infinity))
-  const leasableAtMs = applied?.isReading === true ? sentAtMs - ageMs : atMs
+  const timeBy = (given: readonly Receipt[]): number => {
+    const times = sources.map((node) => provenAtMs(receipts, node, given))
+    return Math.max(sentAtMs - ageMs, times.length === 0 ? -Infinity : Math.min(sentAtMs, ...times))
+  }
+  const [atMs, leasableAtMs] = [timeBy(expected), timeBy(expected.filter(({ isReading }) => isReading !== true))]
   return {
     ...seen,
     completeAtMs: sentAtMs,
@@ -175,7 +182,10 @@ export class CopyWatch {
   readonly visibleCommits: VisibleCommits
   readonly #ask: Ask
   readonly #listeners = new Set<() => void>()
-  #expected: readonly ExpectedReceipts[] = []
+  #expected: readonly Receipt[] = []
+  /** When the last receipt came. */
+  #expectedAtMs = -Infinity
+  #quickPoll: NodeJS.Timeout | undefined
   /** The database is known to have the polling function. */
   #isInstalled = false
   /** How many statements `countUnchecked` has counted since the last poll. */
@@ -221,15 +231,17 @@ export class CopyWatch {
     })
   }
 
-  /** Lets the next polls look for these receipts. */
-  expect(receipts: ExpectedReceipts): void {
-    this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipts].toSorted((a, b) => a.atMs - b.atMs)
+  /** Lets the next polls look for this receipt. */
+  expect(receipt: Receipt): void {
+    this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipt].toSorted((a, b) => a.atMs - b.atMs)
+    this.#expectedAtMs = systemClock.nowMs()
     if (this.#isInstalled) this.#poll(false)
+    for (const wake of this.#listeners) wake()
   }
 
-  /** Returns the first receipts that were requested since `sinceMs`, if they have come, and the copy is not known to have them. */
-  receiptsSince(sinceMs: number): ExpectedReceipts['lsns'] | undefined {
-    return this.#expected.find(({ atMs }) => atMs >= sinceMs)?.lsns
+  /** Returns the receipts that were requested since `sinceMs`, and have come, oldest first. */
+  receiptsSince(sinceMs: number): Receipt[] {
+    return this.#expected.filter(({ atMs }) => atMs >= sinceMs)
   }
 
   /** Counts a statement that ran only because the read checks are off. The next poll reports the count to the database. */
@@ -253,6 +265,7 @@ export class CopyWatch {
     this.era.isOver = true
     this.#isInstalled = false
     this.view = undefined
+    this.#expected = []
   }
 
   /**
@@ -306,8 +319,22 @@ export class CopyWatch {
     this.#purges = status.purges
     this.era.untilMs = sentAtMs + POLL_VALID_MS
     const view = viewAfter((isSame && this.view) || NEVER, status, sentAtMs, this.#expected)
-    this.#expected = this.#expected.filter(({ atMs }) => atMs > view.currentAtMs)
+    // Of the receipts that are applied, only each source's last one is still of use.
+    const proven = new Map(
+      Object.keys(status.receipts).map((node) => [node, provenAtMs(status.receipts, node, this.#expected)]),
+    )
+    this.#expected = this.#expected.filter(({ node, atMs }) => atMs >= (proven.get(node) ?? view.currentAtMs))
+    if (this.#expected.some(({ node, atMs }) => atMs > (proven.get(node) ?? Infinity))) this.#pollSoon()
     this.#publish(view)
+  }
+
+  /** Polls again without the usual pause, if a poll has just missed a receipt for which a statement waits. */
+  #pollSoon(): void {
+    if (this.#listeners.size === 0 || systemClock.nowMs() - this.#expectedAtMs > COPY_EVERY_MS) return
+    this.#quickPoll ??= setTimeout(() => {
+      this.#quickPoll = undefined
+      if (this.#isInstalled) this.#poll(false)
+    }, FIRST_POLLS_EVERY_MS).unref()
   }
 
   #publish(view: CopyView): void {

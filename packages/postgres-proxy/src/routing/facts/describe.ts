@@ -9,9 +9,10 @@
 // statement is a single query or data change.
 
 import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
 import type { Facts } from '@meridian/postgres/routing'
 import type { Statement } from '../../sql/statements.ts'
-import { asBytes, CLIENT, FAILED, IDLE } from '../../wire/messages.ts'
+import { asBytes, CLIENT, FAILED, IDLE, IN_TRANSACTION } from '../../wire/messages.ts'
 import { restOfBatch, typesOf } from '../first-statement.ts'
 import { completeCopyFor } from '../forwarding.ts'
 import { isOverdue } from '../outage.ts'
@@ -21,13 +22,28 @@ import { isCatalogFresh } from './catalog.ts'
 import { hasCopyLease, isCurrent } from './copy-watch.ts'
 import type { CopyView } from './copy-watch.ts'
 import type { PendingStatement } from './pending-statement.ts'
+import { takesSnapshot } from './transaction-record.ts'
+
+/** Which commits a statement has to see. */
+interface Wanted {
+  /** The session has not allowed older rows. */
+  readonly isExact: boolean
+  /** The latest commits are those from before this time: the arrival of the statement, or of the one that takes its snapshot. */
+  readonly latestAtMs: number
+}
 
 export function describe(router: RouterView, pending: PendingStatement, subject: Subject): Facts {
   const nowMs = systemClock.nowMs()
-  const database = databaseFacts(router, subject, pending.sinceMs, nowMs)
+  const session = sessionFacts(router, subject.statement)
+  const { snapshotDueMs, arrivedAtMs = Infinity } = router.transaction
+  const wanted = {
+    isExact: session.isExact,
+    latestAtMs: session.isExact && session.keepsSnapshot ? (snapshotDueMs ?? arrivedAtMs) : arrivedAtMs,
+  }
+  const database = databaseFacts(router, subject, wanted, pending.sinceMs, nowMs)
   return {
-    session: sessionFacts(router, subject.statement),
-    transaction: transactionFacts(router, subject, nowMs),
+    session,
+    transaction: transactionFacts(router, wanted),
     database,
     statement: statementFacts(router.session, subject, pending.sinceMs, nowMs),
     answers: pending.answers(subject, database.hasLatest),
@@ -40,7 +56,7 @@ export const isRejected = ({ exchange }: RoutedSession, { shape }: Statement): b
 
 function sessionFacts({ session, settings }: RouterView, statement: Statement): Facts['session'] {
   const { tenancy, watch, locks } = session
-  const { isSerializable, keepsToOwned } = settings.during(statement)
+  const { isSerializable, keepsSnapshot, keepsToOwned, isExact } = settings.during(statement)
   return {
     // `current` is the tenant that applies now, and `key` is the session's own, which outlasts the transaction.
     hasTenant: tenancy.current !== undefined,
@@ -52,9 +68,10 @@ function sessionFacts({ session, settings }: RouterView, statement: Statement): 
     holdsLocksAtHome: locks.isHolding,
     areSettingsKnown: settings.isKnown,
     hasValidMaxAge: settings.maxAgeMs !== undefined,
+    isExact,
     isSerializable,
     // The level is REPEATABLE READ or SERIALIZABLE.
-    keepsSnapshot: settings.keepsSnapshot,
+    keepsSnapshot,
     // The setting `meridian.rows` is `owned`: the session wants only the tenants that this database owns.
     keepsToOwned,
     // The setting `meridian.regional`: the features, such as advisory locks, that need not be shared with other regions.
@@ -62,24 +79,26 @@ function sessionFacts({ session, settings }: RouterView, statement: Statement): 
   }
 }
 
-function transactionFacts(router: RouterView, { statement, view }: Subject, nowMs: number): Facts['transaction'] {
+function transactionFacts(router: RouterView, wanted: Wanted): Facts['transaction'] {
   const { session, settings, transaction } = router
   const { exchange, tenancy, recorder } = session
   const { globalWrite, hasSent } = session.transaction
-  // The Parse before a Bind may have taken the snapshot.
-  const hasParsed = session.client.reader.type === CLIENT.bind && statement.shape.isAtomic
-  // If all statements read one snapshot, returns the state of the copy when that was taken.
-  const keptSnapshot = (): typeof transaction.snapshot =>
-    settings.keepsSnapshot
-      ? (transaction.snapshot ?? (hasParsed && view ? { view, atMs: nowMs } : undefined))
-      : undefined
+  // If all statements read one snapshot, this has the state of the copy when that was taken.
+  const snapshot = settings.keepsSnapshot && !exchange.isIdle ? transaction.snapshot : undefined
+  // The proxy could roll the transaction back and restart it. `isPassing`: it is doing nothing but relaying messages.
+  const mayBeginAgain = !exchange.isIdle && !session.hasFailed && session.isPassing
+  const hasEarlySnapshot = (): boolean => snapshot !== undefined && snapshot.view.currentAtMs < wanted.latestAtMs
+  const mayRenewSnapshot = (): boolean =>
+    mayBeginAgain &&
+    recorder.isKept &&
+    !transaction.hasRenewedSnapshot &&
+    (!transaction.hasUsedSnapshot || (wanted.isExact && transaction.onlyReads))
   return {
     isOpen: !exchange.isIdle,
     isAnswered: exchange.isAnswered,
     hasFailed: session.hasFailed,
     isReplaying: session.isReplaying,
-    // The proxy could roll the transaction back and restart it. `isPassing`: it is doing nothing but relaying messages.
-    mayBeginAgain: !exchange.isIdle && !session.hasFailed && session.isPassing,
+    mayBeginAgain,
     // The transaction is routed by another tenant than its session: it has named one, or the proxy has chosen one for it.
     isDiverted: tenancy.isDiverted,
     // The proxy has led the transaction away from the database of its tenant, or of its session.
@@ -104,12 +123,13 @@ function transactionFacts(router: RouterView, { statement, view }: Subject, nowM
     isApartFromSession: () => tenancy.isDiverted && tenancy.isAwayFrom(tenancy.key),
     returnsBy: (key) => tenancy.returnsBy(key),
     isReplayCertain: () => session.isReplayCertain(),
-    hasOldSnapshot: () => {
-      const snapshot = keptSnapshot()
-      return snapshot !== undefined && !isCopyCurrent(router, snapshot.view, snapshot.atMs, snapshot.atMs)
-    },
-    // The client has read nothing from the snapshot yet, so the transaction could restart for a newer one.
-    hasUnusedSnapshot: () => !transaction.isSnapshotFinal && keptSnapshot() !== undefined,
+    hasUsedSnapshot: transaction.hasUsedSnapshot,
+    hasOldSnapshot: () =>
+      wanted.isExact
+        ? hasEarlySnapshot() && !mayRenewSnapshot()
+        : snapshot !== undefined && !isCopyCurrent(router, wanted, snapshot.view, snapshot.atMs, snapshot.atMs),
+    hasEarlySnapshot,
+    mayRenewSnapshot,
     wouldReplayAtHome: () => transaction.onlyReads && wouldReplayAtHome(session),
   }
 }
@@ -138,8 +158,14 @@ function wouldReplayAtHome(session: RoutedSession): boolean {
   return isLast && recorder.isKept && recorder.reroutes === 0 && !destinations.hasPartialOwner
 }
 
-function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, nowMs: number): Facts['database'] {
-  const [{ session, transaction }, { view, analyzed, checksRows }] = [router, subject]
+function databaseFacts(
+  router: RouterView,
+  subject: Subject,
+  wanted: Wanted,
+  sinceMs: number,
+  nowMs: number,
+): Facts['database'] {
+  const [{ session }, { view, analyzed, checksRows }] = [router, subject]
   const { destinations, server, tenancy } = session
   const pausedAtMs = destinations.copyAt(server.address)?.pausedAtMs ?? -Infinity
   return {
@@ -158,8 +184,8 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
     isCatalogOlderThanPause:
       checksRows && destinations.catalog.matchedAtMs < pausedAtMs && !isCatalogFresh(session, pausedAtMs),
     hasPolled: view !== undefined && view.polledAtMs >= sinceMs,
-    // The copy has every commit from before the statement arrived. `currentAtMs` is the time up to which it has all commits.
-    hasLatest: view !== undefined && view.currentAtMs >= (transaction.arrivedAtMs ?? Infinity),
+    // `currentAtMs` is the time up to which the copy has all commits.
+    hasLatest: view !== undefined && view.currentAtMs >= wanted.latestAtMs,
     // The copy may lack commits from before the session got its last advisory lock. `leasedAtMs` is like `currentAtMs`, but
     // counts only the polls in which the database has allowed reads of its copy. `isCurrent` normally goes by that time too.
     isOlderThanLock: view !== undefined && view.leasedAtMs < session.locks.floorMs,
@@ -167,7 +193,7 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
       const home = destinations.find(destinations.homeKey)
       return typeof home === 'string' ? undefined : home.clientAddress === server.address
     },
-    isCurrent: () => view !== undefined && isCopyCurrent(router, view, nowMs, sinceMs),
+    isCurrent: () => view !== undefined && isCopyCurrent(router, wanted, view, nowMs, sinceMs),
     // A recent poll has found the copy complete, and at most about 2 s old.
     isFollowing: () => hasCopyLease(view),
     hasNamedTenant: () => tenancy.current !== undefined && destinations.hasCopyAt(tenancy.current, server.address),
@@ -175,13 +201,16 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
     completeOwners: () =>
       !destinations.hasPartialOwner ? 'all' : destinations.owners.some(({ holdsAll }) => holdsAll) ? 'some' : 'none',
     hasOwners: () => destinations.owners.length > 0,
+    hasOneSource: () =>
+      view?.state === 'complete' && destinations.owners.filter(({ address }) => address !== server.address).length <= 1,
     // Whether another owner's copy of every tenant is `current` or `late`. Undefined if there is none.
     completeCopy: () => completeCopyFor(session, sinceMs)?.state,
   }
 }
 
 /**
- * Whether the copy is recent enough for a statement that arrived at `sinceMs`. The copy may lag by `meridian.max_age`, but a
+ * Whether the copy is recent enough for a statement that arrived at `sinceMs`. For an exact session, that holds if the copy
+ * has the latest commits, or is so young that they are worth waiting for. Otherwise the copy may lag by `meridian.max_age`, but a
  * client must still see its own writes, and those of the previous holder of its advisory lock. So there is also a floor: the
  * copy must have all commits from before that time. Example: a statement arrives at 10.0 s, and allows an age of 2 s. A copy as
  * of 9.0 s will do, unless the floor is 9.5 s.
@@ -197,10 +226,12 @@ function databaseFacts(router: RouterView, subject: Subject, sinceMs: number, no
  *     this copy. Under READ COMMITTED, each statement must see their latest commits, so the floor is its arrival from the
  *     client.
  */
-function isCopyCurrent(router: RouterView, view: CopyView, nowMs: number, sinceMs: number): boolean {
+function isCopyCurrent(router: RouterView, wanted: Wanted, view: CopyView, nowMs: number, sinceMs: number): boolean {
+  if (wanted.isExact && isCurrent(view, nowMs, { sinceMs, floorMs: wanted.latestAtMs, maxAgeMs: Infinity })) return true
   const { destinations, server, tenancy, locks } = router.session
   const { reading } = destinations
-  const { maxAgeMs = 0, allowsOld, keepsSnapshot } = router.settings
+  const { allowsOld, keepsSnapshot } = router.settings
+  const maxAgeMs = wanted.isExact ? COPY_LEASE.ageMs : (router.settings.maxAgeMs ?? 0)
   const { isForwarded, arrivedAtMs = sinceMs, sinceMs: beganAtMs } = router.transaction
   const neededAtMs = isForwarded && !keepsSnapshot ? arrivedAtMs : beganAtMs
   const acceptsOldRows = allowsOld && tenancy.current !== undefined && !tenancy.isVisiting
@@ -213,6 +244,12 @@ function isCopyCurrent(router: RouterView, view: CopyView, nowMs: number, sinceM
   return isCurrent(view, nowMs, { sinceMs, floorMs: Math.max(floorMs, locks.floorMs), maxAgeMs })
 }
 
+function isInBlock({ exchange, transaction, client }: RoutedSession, { shape }: Statement): boolean {
+  if (shape.begins) return shape.afterEnd === undefined
+  if (exchange.status === IN_TRANSACTION || (!exchange.isIdle && transaction.boundaries.hasBegin)) return true
+  return client.reader.type === CLIENT.bind && typesOf(restOfBatch(client.reader)).lastIndexOf('B') > 0
+}
+
 function statementFacts(session: RoutedSession, subject: Subject, sinceMs: number, nowMs: number): Facts['statement'] {
   const { statement, analyzed, view } = subject
   const { isAtomic, rewinds, worksAfterRewind, afterEnd } = statement.shape
@@ -223,6 +260,8 @@ function statementFacts(session: RoutedSession, subject: Subject, sinceMs: numbe
     // The rows of a portal or a cursor are fetched later, perhaps under other settings.
     isReadLater: !isQuery || analyzed.analysis.opensCursor !== undefined,
     isAtomic,
+    takesSnapshot: () => takesSnapshot(statement, analyzed.analysis),
+    isInBlock: () => isInBlock(session, statement),
     isRejected: isRejected(session, statement),
     canTakeOwnedRows: subject.ownedSql !== undefined,
     // The text has ROLLBACK TO. The next two say whether it has further work after that, or after its COMMIT or ROLLBACK.

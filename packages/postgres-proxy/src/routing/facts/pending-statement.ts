@@ -12,6 +12,7 @@ import type { Ask, Facts, Owned, ProbeExtent } from '@meridian/postgres/routing'
 import { namedBy } from '@meridian/postgres/statements'
 import type { Named, PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
 import { OBSTACLES_SQL, obstaclesOf } from '../../sql/obstacles.ts'
+import { IDLE } from '../../wire/messages.ts'
 import { HOME_IS_BEHIND } from '../admission.ts'
 import type { Admission } from '../admission.ts'
 import { completeCopyFor, proveCommits } from '../forwarding.ts'
@@ -51,6 +52,7 @@ export class PendingStatement {
   /** The statement is DDL that changes only temporary relations. */
   #isShadowed: boolean | undefined
   #isHomeCurrent = false
+  #hasDroppedSnapshot = false
   /** The copy for which `hasten` is at work. */
   #hastened: string | undefined
 
@@ -193,6 +195,26 @@ export class PendingStatement {
       case 'next-owner':
         throw new Error('the next owner was asked for twice')
     }
+  }
+
+  /**
+   * Whether a Parse may have taken a snapshot that the statement would keep, although no statement has begun a transaction. Such a
+   * snapshot must not outlast a wait for newer rows.
+   */
+  get hasIdleSnapshot(): boolean {
+    const { session, settings } = this.#router
+    const { isInBatch, isRunningBatch, status } = session.exchange
+    return settings.keepsSnapshot && isInBatch && !isRunningBatch && status === IDLE && !this.#hasDroppedSnapshot
+  }
+
+  /** Ends that snapshot by a Sync of the proxy, which commits nothing, and leaves the parsed statement in place. */
+  dropIdleSnapshot(): Admission {
+    const { session } = this.#router
+    const until = async (): Promise<void> => {
+      if (session.exchange.isIdle && !session.hasFailed) await session.step((signal) => session.server.ask([], signal))
+      this.#hasDroppedSnapshot = true
+    }
+    return { kind: 'wait', until }
   }
 
   /** Begins to get the proof that a copy has every commit from before the statement arrived, and does not wait for it. */

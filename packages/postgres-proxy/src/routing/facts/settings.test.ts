@@ -3,7 +3,7 @@ import { maxAgeOf, ReadSettings } from './settings.ts'
 
 describe('the settings', () => {
   it.each([
-    ['', 2_000],
+    ['', 0],
     ['1h', 3_600_000],
     [' 1.5 s', 1_500],
     ['0', 0],
@@ -11,6 +11,19 @@ describe('the settings', () => {
   ])('read the age %j', (text, ms) => expect(maxAgeOf(text)).toBe(ms))
 
   it.each(['soon', '-1s', '1 hour', '1e9'])('refuse the age %j', (text) => expect(maxAgeOf(text)).toBeUndefined())
+
+  it.each([
+    ['', 'table notes', true],
+    ['0', 'table notes', true],
+    ['2s', 'table notes', false],
+    ['2s', 'begin; table notes', false],
+    ['2s', 'reset meridian.max_age; table notes', true],
+    ['2s', 'reset all; table notes', true],
+  ])('with the age %j, "%s" is exact: %s', (age, sql, isExact) => {
+    const settings = new ReadSettings()
+    settings.note([age, '', 'read committed'])
+    expect(settings.during({ sql, shape: { isAtomic: !sql.includes(';') } })).toMatchObject({ isExact })
+  })
 
   it.each([
     ['BEGIN', true, false],

@@ -20,8 +20,10 @@ const NAMES_ONE = /isolation|meridian\.(?:max_age|rows|regional)/i
 /** Matches a call of `set_config` whose setting is a parameter or an expression. */
 const COMPUTED_NAME = /set_config"?\s*\((?!\s*'[\w.]+'\s*,)/i
 const BECOMES_SERIALIZABLE = /isolation(?:\s+level|\W{1,9}to)?\W{1,99}serializable/i
+const BECOMES_REPEATABLE = /isolation(?:\s+level|\W{1,9}to)?\W{1,99}repeatable/i
 /** Matches RESET ALL, DISCARD ALL, and any mention of `meridian.rows` that does not set it to `owned`. */
 const LEAVES_OWNED = /(?:^|;)\s*(?:reset|discard)\s+all\b|meridian\W{1,3}rows(?!(?:\W{1,9}to)?\W{1,9}owned)/i
+const MAY_RESET_AGE = /(?:^|;)\s*(?:reset|discard)\s+all\b|max_age/i
 /** The longest text that is matched against `LEVEL`, and the longest that is searched for the names of settings. */
 const [LEVEL_CHARS_MAX, SEARCHED_CHARS_MAX] = [256, 16 * 1024]
 /** Matches a text that is only a BEGIN, START TRANSACTION or SET TRANSACTION with an isolation level, and captures the level. */
@@ -29,11 +31,11 @@ const LEVEL =
   /^\s*(?:begin|start|set\s+transaction)\b[\w\s,]*?\bisolation\s+level\s+(serializable|repeatable\s+read|read)\b[\w\s,]*;?\s*$/i
 
 /**
- * Parses `meridian.max_age`, which has the units of PostgreSQL's timeouts. Returns milliseconds, or undefined for an invalid
- * value.
+ * Parses `meridian.max_age`, which has the units of PostgreSQL's timeouts. Returns milliseconds, which are 0 without the
+ * setting, or undefined for an invalid value.
  */
 export function maxAgeOf(text: string): number | undefined {
-  if (text === '') return COPY_LEASE.ageMs
+  if (text === '') return 0
   const [, amount, unit = '?'] = /^\s*(\d{1,12}(?:\.\d+)?)\s*(ms|s|min|h|d|)\s*$/.exec(text) ?? []
   const ms = Number(amount) * (UNITS_MS[unit] ?? NaN)
   return Number.isNaN(ms) ? undefined : ms
@@ -42,12 +44,16 @@ export function maxAgeOf(text: string): number | undefined {
 /** How a text may make the settings stricter for its own later statements. */
 export interface SettingChanges {
   readonly becomesSerializable: boolean
+  readonly becomesRepeatable: boolean
   readonly leavesOwned: boolean
+  readonly mayResetAge: boolean
 }
 
 export const settingChangesIn = (sql: string): SettingChanges => ({
   becomesSerializable: BECOMES_SERIALIZABLE.test(sql),
+  becomesRepeatable: BECOMES_REPEATABLE.test(sql),
   leavesOwned: LEAVES_OWNED.test(sql),
+  mayResetAge: MAY_RESET_AGE.test(sql),
 })
 
 /** Whether a statement may change a setting of {@link SETTINGS_SQL}. */
@@ -66,8 +72,8 @@ function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], 
  */
 export class ReadSettings {
   isKnown = false
-  /** Undefined if the setting is invalid. */
-  maxAgeMs: number | undefined = COPY_LEASE.ageMs
+  /** 0 in an exact session, which must see every earlier commit. Undefined if the setting is invalid. */
+  maxAgeMs: number | undefined = 0
   /** `meridian.rows` is `owned`. */
   keepsToOwned = false
   regional: readonly PerDatabase[] = []
@@ -77,7 +83,7 @@ export class ReadSettings {
   /** The end of the transaction may change the settings again. */
   #mayRevert = false
 
-  /** The session accepts an older copy than the default, `COPY_LEASE.ageMs`. */
+  /** The session accepts a copy that is too old for a copy lease (`COPY_LEASE.ageMs`). */
   get allowsOld(): boolean {
     return typeof this.maxAgeMs === 'number' && this.maxAgeMs > COPY_LEASE.ageMs
   }
@@ -110,12 +116,19 @@ export class ReadSettings {
    * Returns the strictest settings under which a part of this text may run, as in
    * `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT ...`.
    */
-  during({ sql = '', shape, scanned }: Statement): { isSerializable: boolean; keepsToOwned: boolean } {
+  during({
+    sql = '',
+    shape,
+    scanned,
+  }: Statement): Record<'isSerializable' | 'keepsSnapshot' | 'keepsToOwned' | 'isExact', boolean> {
     // `scanned` is what a worker thread has found in a long text. `afterEnd === 'work'` means that the text goes on after a
     // COMMIT or ROLLBACK, which may have reverted a setting.
     const changes = shape.isAtomic ? undefined : (scanned?.settingChanges ?? settingChangesIn(sql))
+    const mayRevert = this.#mayRevert && (shape.afterEnd === 'work' || shape.worksAfterRewind)
     return {
+      isExact: this.maxAgeMs === 0 || changes?.mayResetAge === true || mayRevert,
       isSerializable: this.isSerializable || changes?.becomesSerializable === true,
+      keepsSnapshot: this.keepsSnapshot || changes?.becomesRepeatable === true,
       keepsToOwned:
         this.keepsToOwned && changes?.leavesOwned !== true && !(this.#mayRevert && shape.afterEnd === 'work'),
     }

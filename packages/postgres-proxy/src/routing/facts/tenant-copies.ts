@@ -1,7 +1,7 @@
-// Finds a database that has all tenants of one read although it lacks others, and proves that it has their latest commits. The
-// rule is in `postgres/src/routing/partial-copy.ts`.
+// Finds a database that has all tenants of one read, and proves that it has their latest commits, whatever it has of other
+// tenants. The rules are in `postgres/src/routing/`, in `latest.ts` and `partial-copy.ts`.
 //
-// The map only suggests the database. The proof comes from the databases themselves. Each other owner is asked for a receipt, an
+// The map only suggests the database. The proof comes from the databases themselves. Each of their owners is asked for a receipt, an
 // LSN that covers all its commits so far. The session's database then has to show, for each tenant, that it either may write the
 // tenant, or replicates it from an owner whose receipt it has applied. An era is a period in which it deletes no copied rows.
 
@@ -12,13 +12,15 @@ import type { Key } from '@meridian/topology'
 import { SqlError } from '../../wire/sql-error.ts'
 import type { RoutedSession } from '../routed-session.ts'
 import type { RouterView } from '../router-view.ts'
-import { COPY_EVERY_MS } from './copy-watch.ts'
+import { COPY_EVERY_MS, FIRST_POLLS_EVERY_MS } from './copy-watch.ts'
 import type { Era } from './copy-watch.ts'
 import { lookUpList, tenantIn } from './owners.ts'
 import { queryInSession } from './queries.ts'
 
 /** The result of `COPY_LEASE.sourcesSql`. */
 type Sources = readonly (readonly [node: string | null, receipt: number | null])[]
+
+const QUICK_TRIES = COPY_EVERY_MS / FIRST_POLLS_EVERY_MS
 
 /** What one waiting statement has found out about the copies in its present database. */
 export class TenantCopies {
@@ -27,6 +29,7 @@ export class TenantCopies {
   #proven: { readonly keys: ReadonlySet<Key>; readonly era: Era } | undefined
   /** The database lacks a tenant although the map lists it, or its schema is too old to tell. */
   #isLacking = false
+  #misses = 0
 
   /** Returns the session's database if it has these tenants, or else the nearest owner that has. */
   holderOf(session: RoutedSession, tenants: readonly string[]): Holder | undefined {
@@ -48,24 +51,37 @@ export class TenantCopies {
     const { destinations, server, upstream } = router.session
     const keys = keysOf(router.session, tenants) ?? []
     const sinceMs = (this.#sinceMs ??= systemClock.nowMs())
-    destinations.receipts.request(server.address, sinceMs, upstream.options.login)
     const { copy } = destinations.watch(server.address, upstream.options.login)
+    const owners = [...new Set(keys.map((key) => addressOf(router.session, key)))].filter(
+      (each) => each !== server.address,
+    )
+    destinations.receipts.request(server.address, sinceMs, upstream.options.login, owners)
+    const receipts = copy.receiptsSince(sinceMs)
+    if (!owners.every((owner) => receipts.some(({ address }) => address === owner))) {
+      await copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
+      return false
+    }
     // The era is read before the query. So a purge of a copy that is given up after the query ends it, and fails the statement.
     const { era } = copy
     const sql = COPY_LEASE.sourcesSql(keys.map((key) => Buffer.from(key, 'latin1').toString('hex')))
     const json = tenantIn((await queryInSession(router, COPY_LEASE.lookUpSql, [lookUpList([sql])]))[0])
     this.#isLacking = json === undefined
     if (json === undefined) return false
-    const [sources, lsns] = [JSON.parse(json) as Sources, copy.receiptsSince(sinceMs)]
-    if (sources.every(([node, receipt]) => (receipt ?? 0) >= (lsns?.get(node ?? '') ?? Infinity))) {
+    const isApplied = ([node, applied]: Sources[number]): boolean =>
+      receipts.some((each) => each.node === node && each.lsn <= (applied ?? -1))
+    if ((JSON.parse(json) as Sources).every(isApplied)) {
       this.#proven = { keys: new Set(keys), era }
       return true
     }
-    // An owner that has given no receipt is asked again.
-    if (sources.some(([node]) => node !== null && lsns?.has(node) === false)) this.#sinceMs = undefined
-    await copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
+    await copy.next('reader', sinceMs, this.#misses++ < QUICK_TRIES ? FIRST_POLLS_EVERY_MS : COPY_EVERY_MS, signal)
     return false
   }
+}
+
+/** Returns the address of a key's owner. While it has none, no receipt can be asked for, so the session's own stands in. */
+function addressOf({ destinations, server }: RoutedSession, key: Key): string {
+  const owner = destinations.find(key)
+  return typeof owner === 'string' ? server.address : owner.clientAddress
 }
 
 /** Encodes tenants. Returns undefined if one is not valid, as a value that probes have found in a global table may be. */

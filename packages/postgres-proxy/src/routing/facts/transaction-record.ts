@@ -15,6 +15,12 @@ import { OwnerSearch } from './owner-search.ts'
 /** How many look-ups a transaction remembers. */
 const FOUND_MAX = 1_000
 
+const NEEDS_SNAPSHOT = /\b(?:select|table|values|insert|update|delete|merge|copy|call|do|execute|prepare)\b/i
+
+/** A query or data change (`isAtomic`) takes the snapshot, and so does any other text that may contain one. */
+export const takesSnapshot = ({ shape }: Statement, analysis: StatementAnalysis): boolean =>
+  shape.isAtomic || analysis.reach !== 'none' || NEEDS_SNAPSHOT.test(analysis.shape)
+
 export class TransactionRecord {
   /**
    * How often the transaction has changed its database. Routing limits this, so that no transaction goes back and forth forever.
@@ -35,8 +41,12 @@ export class TransactionRecord {
    * no later rows, even if the copy catches up.
    */
   snapshot: { readonly view: CopyView; readonly atMs: number } | undefined
-  /** The transaction may not restart for a newer snapshot: the client has used this one, or it has restarted once already. */
-  isSnapshotFinal = false
+  /** When the client's first statement that takes a snapshot arrived. Under REPEATABLE READ, no later commit need be seen. */
+  snapshotDueMs: number | undefined
+  /** A statement of the client has used the snapshot. */
+  hasUsedSnapshot = false
+  /** The transaction has begun again for a newer snapshot, which it does only once. */
+  hasRenewedSnapshot = false
   /**
    * When the transaction began to use its first database. Routing compares a copy's age with this time, so that the transaction
    * does not miss commits from before it began.
@@ -105,10 +115,20 @@ export class TransactionRecord {
     this.leavesForTurn = undefined
   }
 
+  /**
+   * Notes a statement that is about to be routed.
+   *
+   * @param view given if the database has got a Parse, which may have taken the snapshot
+   */
+  noteRouted(statement: Statement, analysis: StatementAnalysis, view: CopyView | undefined): void {
+    if (!takesSnapshot(statement, analysis)) return
+    this.snapshotDueMs ??= this.arrivedAtMs
+    if (view !== undefined) this.noteSnapshot(view)
+  }
+
   /** Notes a statement that the database will run. */
-  noteRuns({ shape }: Statement, analysis: StatementAnalysis, view: CopyView): void {
-    // A query or data change (`isAtomic`) takes the snapshot, and so does any other text that uses a tenant table.
-    if (shape.isAtomic || analysis.reach !== 'none') this.useSnapshot(view)
+  noteRuns(statement: Statement, analysis: StatementAnalysis, view: CopyView): void {
+    if (takesSnapshot(statement, analysis)) this.useSnapshot(view)
     this.regional ??= analysis.regional
     this.mayHaveWritten ||= analysis.writes.has('tenant')
     this.hasLocked ||= analysis.locks.size > 0 || analysis.changesRoles === true
@@ -122,13 +142,12 @@ export class TransactionRecord {
   /** Notes that the transaction takes its snapshot now, and will depend on that. */
   useSnapshot(view: CopyView): void {
     this.noteSnapshot(view)
-    this.isSnapshotFinal = true
+    this.hasUsedSnapshot = true
   }
 
-  /** Notes that the transaction begins again for a newer snapshot, which it does only once. */
   renewSnapshot(): void {
     this.snapshot = undefined
-    this.isSnapshotFinal = true
+    this.hasRenewedSnapshot = true
   }
 
   noteTurn(address: string): void {

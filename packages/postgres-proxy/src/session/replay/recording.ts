@@ -29,6 +29,8 @@ export class Recorder {
   hasWritten = false
   /** The database has answered a statement that may have changed tenant rows, and whose command tag does not tell. */
   mayHideWrite = false
+  /** The database has got a Parse, which may have taken the transaction's snapshot. */
+  hasParsed = false
   /** How often a refusal of the fence has sent the transaction to another database. */
   reroutes = 0
   /** The transaction was replayed in the same database, to write global rows there. */
@@ -85,7 +87,7 @@ export class Recorder {
   restart(unnamed: Buffer | undefined, received: readonly Buffer[]): void {
     this.forget()
     this.unnamed = unnamed
-    this.hasWritten = this.mayHideWrite = this.isShared = this.#hasEnded = false
+    this.hasWritten = this.mayHideWrite = this.hasParsed = this.isShared = this.#hasEnded = false
     this.#room = RECORDING_BYTES_MAX
     this.#readyCount = 0
     this.#firstTag = undefined
@@ -102,11 +104,13 @@ export class Recorder {
   /** Records the client's current message, which is going to the database. */
   sending(reader: MessageReader): void {
     this.#sentCount++
+    this.hasParsed ||= reader.type === CLIENT.parse
     if (!this.#reserve(reader.size) || !reader.share(this.#sent)) this.forget()
   }
 
   sent(whole: Buffer): void {
     this.#sentCount++
+    this.hasParsed ||= whole[0] === CLIENT.parse
     if (this.#reserve(whole.length)) this.#sent.add(whole)
   }
 

@@ -61,6 +61,18 @@ export interface CopyStatus {
   readonly purges: number
   /** For each source database, by its agent's id: the LSN before which all its commits are applied here. */
   readonly receipts: Readonly<Partial<Record<string, number>>>
+  /**
+   * The sources from which some copy follows its owner. A standby that owns nothing has a stream too, but is asked for no receipt.
+   * The schema of 0.8.0 does not report them.
+   */
+  readonly followed?: readonly string[]
+  /**
+   * For how long after the poll was sent this database is certain to have every acknowledged global write. 0: it has no such
+   * right. Absent: nothing is checked, because the keyspace has no global rows, or its upgrade is not finalized.
+   */
+  readonly globalRightMs?: number
+  /** The agent id of the database from which this one follows the global rows. */
+  readonly homeNode?: string | null
 }
 
 /**
@@ -210,7 +222,8 @@ begin
   return jsonb_build_object('isOn', (select is_on from meridian.read_checks), 'checksNamed', (select is_on from meridian.named_checks),
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
-    'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
+    'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts,
+    'followed', array(select document ->> 'source' from meridian.stream where coverage -> 'streams' ? name));
 end $$;
 
 -- The conditions of watch_copy, for single tenants. The copies and the receipts are read in one snapshot.

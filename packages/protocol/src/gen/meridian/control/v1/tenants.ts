@@ -146,8 +146,13 @@ export interface PlaceTenantsResponse {
     | undefined;
   /** Statements that would be refused only for certain rows, the 1,000 most frequent. They prevent only automatic moves. */
   riskyStatements: BrokenStatement[];
-  /** The changes of the schema that would spare the broken, risky and forwarded statements another region. */
+  /** The changes of the schema that would spare the listed statements another region. */
   advice: SchemaAdvice[];
+  /**
+   * Statements that would wait for other regions' latest commits at each call, the 1,000 most frequent. If one that has a remedy
+   * was called 100 times or more, the job begins only with `force`.
+   */
+  waitingStatements: BrokenStatement[];
 }
 
 /** A statement that proxies have seen in sessions without a tenant, within the last eight days. */
@@ -247,6 +252,7 @@ export interface MoveHomeResponse {
   forwardedStatements: BrokenStatement[];
   riskyStatements: BrokenStatement[];
   advice: SchemaAdvice[];
+  waitingStatements: BrokenStatement[];
 }
 
 export interface DescribeTablesRequest {
@@ -1287,6 +1293,7 @@ function createBasePlaceTenantsResponse(): PlaceTenantsResponse {
     directory: undefined,
     riskyStatements: [],
     advice: [],
+    waitingStatements: [],
   };
 }
 
@@ -1330,6 +1337,9 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
     }
     for (const v of message.advice) {
       SchemaAdvice.encode(v!, writer.uint32(106).fork()).join();
+    }
+    for (const v of message.waitingStatements) {
+      BrokenStatement.encode(v!, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -1449,6 +1459,14 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
             }
 
             message.advice.push(SchemaAdvice.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.waitingStatements.push(BrokenStatement.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2142,6 +2160,7 @@ function createBaseMoveHomeResponse(): MoveHomeResponse {
     forwardedStatements: [],
     riskyStatements: [],
     advice: [],
+    waitingStatements: [],
   };
 }
 
@@ -2179,6 +2198,9 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
     }
     for (const v of message.advice) {
       SchemaAdvice.encode(v!, writer.uint32(90).fork()).join();
+    }
+    for (const v of message.waitingStatements) {
+      BrokenStatement.encode(v!, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -2282,6 +2304,14 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
             }
 
             message.advice.push(SchemaAdvice.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.waitingStatements.push(BrokenStatement.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -227,7 +227,10 @@ export interface ListCrossingsResponse {
 export interface Crossing {
   /** Without literals and comments. Empty if it is not known. */
   text: string;
-  /** "forwarded": it ran in another region. "probed": other regions were asked for its rows, and it ran in its own. Or "refused". */
+  /**
+   * "forwarded": it ran in another region. "probed": other regions were asked for its rows, and it ran in its own.
+   * "waited": it waited for the latest commits of other regions. Or "refused".
+   */
   outcome: string;
   /** The name of the last route or refusal, such as needs-complete-copy. */
   reason: string;
