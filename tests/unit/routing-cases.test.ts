@@ -27,6 +27,9 @@ const WITHOUT_CASE: Readonly<Record<string, string>> = {
   'owner-awaits-standby': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
 
   // These need an event while the session runs.
+  'global-rows-are-late': 'tests/int/postgres/outdated-copies.test.ts',
+  'key-is-unconfirmed': 'tests/int/postgres/outdated-copies.test.ts',
+  'key-was-outdated': 'tests/int/postgres/outdated-copies.test.ts',
   'no-catalog': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
   'range-without-owner': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
   'row-may-be-moving': 'packages/postgres-proxy/src/routing/reads.int.test.ts',

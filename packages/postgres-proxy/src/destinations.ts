@@ -363,6 +363,7 @@ export class Destinations implements Disposable {
     for (const watch of this.#watches.values()) watch.close()
     this.#watches.clear()
     this.probes.close()
+    this.receipts.disconnect()
   }
 
   /** Resolves when the map changes, a fence opens, `ms` have passed, or `signal` aborts. */

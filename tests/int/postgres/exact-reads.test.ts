@@ -74,9 +74,9 @@ describe('a deposit that another region has acknowledged', () => {
     ['a transaction that has written', 'shop', ['begin', PAY, FAR]],
     ['a snapshot', 'shop', [REPEATABLE, TOTAL]],
     ['a snapshot that a Parse takes', 'shop', [REPEATABLE, [`${TOTAL} where $1`, [true]]]],
-    ['a snapshot that a local write takes', 'shop', [REPEATABLE, PAY, TOTAL]],
-    ['a snapshot that the text of its BEGIN takes', 'shop', [`${REPEATABLE}; select 1`, PAY, TOTAL]],
-    ['a snapshot of a session with another tenant', 'shop/1', [REPEATABLE, OWN, TOTAL]],
+    ['a snapshot that a local lock takes', 'shop', [REPEATABLE, `${OWN} for update`, TOTAL]],
+    ['a snapshot that the text of its BEGIN takes', 'shop', [`${REPEATABLE}; select 1`, `${OWN} for update`, TOTAL]],
+    ['a snapshot of a session with another tenant', 'shop/1', [REPEATABLE, OWN, PAY, TOTAL]],
   ])('is read by %s', async (_, database, steps) => {
     const app = await session(database)
     expect(await afterEurope(deposit(), () => last(app, steps))).toBe(balance)
@@ -93,9 +93,11 @@ describe('a deposit that another region has acknowledged', () => {
     expect(await afterEurope(deposit(), () => one(app, TOTAL))).toBe(balance - 1)
   })
 
-  it('cannot be read by a snapshot with a tenant after a write', async () => {
+  it('cannot be read by a snapshot with a tenant that cannot begin again', async () => {
     const app = await session('shop/1')
-    await expect(last(app, [REPEATABLE, PAY, TOTAL])).rejects.toMatchObject({ detail: 'Reason: old-snapshot.' })
+    await expect(last(app, [REPEATABLE, `${OWN} for update`, TOTAL])).rejects.toMatchObject({
+      detail: 'Reason: old-snapshot.',
+    })
   })
 })
 
@@ -106,6 +108,7 @@ describe('the barrier', () => {
     [0, 'shop', [`select from logins join accounts using (tenant) where name = 'ann'`]],
     [0, 'shop/1', [REPEATABLE, OWN, PAY]],
     [2, 'shop', ['begin', TOTAL, FAR]],
+    [1, 'shop', ['begin', `declare c cursor for ${TOTAL}`, 'fetch c', 'close c', 'commit']],
     [1, 'shop', [REPEATABLE, OWN, TOTAL, FAR, 'delete from accounts where balance < 0']],
   ])('is passed %i times in %s by %j', async (count, database, steps) => {
     const app = await session(database)

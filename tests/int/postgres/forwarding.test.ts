@@ -492,12 +492,10 @@ describe('eu lacks tenant 2, and reads its copy of tenant 1 together with its ow
     await app.query('rollback')
   })
 
-  it('counts the read as one that has asked another region', async () => {
+  it('counts the read as one that has waited for another region', async () => {
     const statements = new SeenStatements()
     await (await connectInEu({ statements })).query(BOTH)
-    await expect
-      .poll(() => statements.crossings())
-      .toMatchObject([{ outcome: 'probed', reason: 'needs-tenant-copies' }])
+    await expect.poll(() => statements.crossings()).toMatchObject([{ outcome: 'waited', reason: 'awaits-owner' }])
   })
 
   it('does not trust a stale look-up of a value that has passed to the tenant that it lacks', async () => {

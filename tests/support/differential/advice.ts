@@ -65,7 +65,11 @@ const HINTS: Readonly<Record<Region, readonly Script[]>> = {
     { sql: `begin; ${pay(21)}; commit`, form: 'one query' },
 
     { sql: REPEATABLE, login: 21 },
-    { sql: REPEATABLE.replace('select 1', pay(21)), login: 21, hint: /use READ COMMITTED.* meridian.max_age = '1h'/ },
+    {
+      sql: REPEATABLE.replace('select 1', `${pay(21)} returning 1`),
+      login: 21,
+      hint: /use READ COMMITTED.* meridian.max_age = '1h'/,
+    },
     { sql: `${pay(1)}; begin; select 1; ${TOTAL}; commit; set meridian.max_age = '1h'; ${REPEATABLE}`, login: 21 },
 
     { sql: `begin; ${pay(1)}; set local meridian.key = 21; commit`, hint: /before the transaction's first write/ },

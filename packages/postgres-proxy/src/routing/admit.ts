@@ -210,6 +210,7 @@ function carryOut(
       if (outcome.reason === 'responses') return AGAIN
       if (outcome.reason === 'catalog') return awaitCatalog(session, pending.sinceMs)
       if (pending.hasIdleSnapshot) return pending.dropIdleSnapshot()
+      if (outcome.reason === 'global-rows') return awaitGlobalRows(session, pending.sinceMs)
       // The statement waits for a poll, because the copy may lack commits, or the database's ownership is unclear.
       return outcome.reason === 'copy'
         ? awaitCommits(session, session.server.address, pending)
@@ -224,6 +225,15 @@ function awaitCatalog(session: RoutedSession, sinceMs: number): Admission {
   if (systemClock.nowMs() - sinceMs <= session.upstream.options.holdMs) return awaitPoll(session, sinceMs)
   const cause = session.destinations.catalog.failure ?? 'it has no answer yet'
   return { kind: 'refuse', error: refusalError(refusal('no-catalog', { cause })) }
+}
+
+/** Asks the home for a receipt, and makes the statement wait for the next poll, which may show that its database has applied it. */
+function awaitGlobalRows(session: RoutedSession, sinceMs: number): Admission {
+  const { destinations, server, upstream } = session
+  const home = destinations.find(destinations.homeKey)
+  if (typeof home !== 'string')
+    destinations.receipts.request(server.address, sinceMs, upstream.options.login, [home.clientAddress])
+  return awaitPoll(session, sinceMs)
 }
 
 /** Makes the statement wait for the next poll of its database. @param sinceMs when the statement arrived */

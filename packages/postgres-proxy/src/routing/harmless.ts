@@ -26,6 +26,13 @@ export const changesNothing = (analysis: StatementAnalysis | undefined): boolean
 export const onlyReads = (analysis: StatementAnalysis | undefined): boolean =>
   changesNothing(analysis) && analysis?.locks.size === 0
 
+/** Whether a statement may run again in its database: it only reads, or writes tenants and shows no generated value. */
+export const mayRunAgain = (analysis: StatementAnalysis | undefined): boolean =>
+  onlyReads(analysis) ||
+  (analysis?.isRepeatable === true &&
+    analysis.locks.size + analysis.perDatabase.length === 0 &&
+    analysis.writes.values().every((kind) => kind === 'tenant'))
+
 /** Whether the fence of the session's database accepts a statement, unless a move begins. @param named its tenants */
 export function isAcceptedHere(
   { server, destinations }: RoutedSession,

@@ -453,10 +453,10 @@ describe('without a complete copy, a session without a tenant', () => {
     expect(outcome).toMatch(/^57P03 /)
   })
 
-  it('has to repeat a transaction that has written, if its snapshot is older than the copy', async () => {
+  it('has to repeat a transaction that has locked rows, if its snapshot is older than the copy', async () => {
     const [app, reader] = [await connect(), await connect()]
     for (const each of [app, reader]) await each.query('begin isolation level repeatable read')
-    await app.query('update notes set body = body where tenant = 1')
+    await app.query('select from notes where tenant = 1 for update')
     await reader.query('select from notes where tenant = 1')
     await claimCompleteCopy()
     expect(await failure(reader, 'table notes')).toBe('none')

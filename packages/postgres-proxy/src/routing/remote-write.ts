@@ -18,6 +18,8 @@ import type { RoutedSession } from './routed-session.ts'
 export class RemoteWrite {
   /** The time of the session's last commit that the reading database may lack. The session reads no copy there that is older. */
   floorMs = -Infinity
+  /** When the session last committed a write of global rows. */
+  globalCommitAtMs = -Infinity
   /** When the session last committed a write in each database. */
   readonly #committedAtMs = new Map<string, number>()
   #mayHaveWritten = false
@@ -117,6 +119,7 @@ export class RemoteWrite {
   /** Resets the state for the next transaction. @param address the database in which the transaction has ended */
   clear(address: string): void {
     if (this.#mayHaveWritten && this.#hasCommitted) this.#committedAtMs.set(address, systemClock.nowMs())
+    if (this.#writesGlobal && this.#hasCommitted) this.globalCommitAtMs = systemClock.nowMs()
     this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = false
   }
 }

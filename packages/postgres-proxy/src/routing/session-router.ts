@@ -7,7 +7,7 @@
 // The reading database is where this proxy's sessions without a tenant run. The fence is a database's check that refuses writes
 // to tenants that it does not own. A look-up is a query for the tenant of a row that a statement names by its key.
 
-import { usesOf } from '@meridian/postgres/routing'
+import { mayReadGlobalRows, usesOf } from '@meridian/postgres/routing'
 import type { Route } from '@meridian/postgres/routing'
 import { namedBy } from '@meridian/postgres/statements'
 import type { StatementAnalysis } from '@meridian/postgres/statements'
@@ -25,6 +25,8 @@ import { ReadSettings } from './facts/settings.ts'
 import { SqlPrepared } from './facts/sql-prepared.ts'
 import { TransactionRecord } from './facts/transaction-record.ts'
 import { firstStatement } from './first-statement.ts'
+import { KeyCheck } from './key-check.ts'
+import type { KeyVerdict } from './key-check.ts'
 import { OwnerRead } from './owner-read.ts'
 import { mayBePipelined } from './pipeline.ts'
 import { currentPortal, notePortals, recheckPortals } from './portal-check.ts'
@@ -50,6 +52,7 @@ export class SessionRouter implements RouterView {
   readonly #prepared = new SqlPrepared()
   #transaction = new TransactionRecord()
   #results = new ResultGate()
+  #keys = new KeyCheck()
   #counter = new StatementCounter()
   /** One entry for each unanswered write: its look-up, if a single look-up is all that names its tenant. See `refused`. */
   #writing: (string | undefined)[] = []
@@ -87,6 +90,8 @@ export class SessionRouter implements RouterView {
     if (usesOf(analysis, true).some((use) => use !== 'ids') || analysis.localNames?.length) return false
     // So do those that only the owner of the global tables can serve (`homeOnly`), or that update or delete global rows.
     if (analysis.homeOnly !== undefined || analysis.searchesGlobal === true) return false
+    // So do those that read global rows, because the new owner may lack the right to read them.
+    if (mayReadGlobalRows(analysis) && destinations.copyAt(server.address)?.view?.globalAtMs !== Infinity) return false
     const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
     return namesOnly(namedBy(analyzed, bound), tenancy.current, destinations)
   }
@@ -94,8 +99,7 @@ export class SessionRouter implements RouterView {
   /** Whether the batch that begins with the client's current message may be sent behind unanswered transactions. */
   get mayBePipelined(): boolean {
     // A pipelined transaction could not begin again for a newer snapshot.
-    const mayRenewSnapshot =
-      this.settings.keepsSnapshot && !this.settings.isSerializable && this.settings.maxAgeMs === 0
+    const mayRenewSnapshot = this.settings.keepsSnapshot && !this.settings.isSerializable && this.settings.isExact
     return mayBePipelined(this.session, this.#transaction.isAcceptedHere && !mayRenewSnapshot)
   }
 
@@ -190,7 +194,12 @@ export class SessionRouter implements RouterView {
 
   /** Whether the database's next message, which has this type, may be handled now. If not, the session is woken later. */
   mayPass(type: number): boolean {
-    return this.#results.mayPass(type, this.session)
+    return this.#results.mayPass(type, this.session) && this.#keys.mayPass(type, this.session)
+  }
+
+  /** Returns what becomes of the database's current message, an error, if an outdated copy may have caused it. */
+  takeKeyVerdict(): KeyVerdict | undefined {
+    return this.#keys.takeVerdict()
   }
 
   /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
@@ -235,6 +244,7 @@ export class SessionRouter implements RouterView {
   finish(): void {
     this.#transaction = new TransactionRecord()
     this.#results = new ResultGate()
+    this.#keys = new KeyCheck()
     this.#counter = new StatementCounter()
     this.#writing = []
     this.#admitted = this.#pending = undefined
@@ -250,6 +260,7 @@ export class SessionRouter implements RouterView {
     const copy = destinations.copyAt(server.address)
     if (copy?.view === undefined) return
     this.#transaction.noteRuns(statement, analysis, copy.view)
+    this.#keys.noteRuns(analysis)
     if (this.write.note(analysis)) {
       const { tenants, lookUps, openIf } = pending?.named ?? {}
       // The children of a global row may have several tenants, so a refused one does not reveal the tenant of its parent.

@@ -17,6 +17,9 @@ import type { Admitted } from './admit.ts'
 import { isCatalogFresh } from './facts/catalog.ts'
 import type { RoutedSession } from './routed-session.ts'
 
+/** The reasons of the routes by which a statement waits for the latest commits of other regions. */
+const BARRIERS: ReadonlySet<string> = new Set(['copy', 'tenant-copies', 'global-rows'])
+
 /** What the proxy has done so far for a statement that needs another region. */
 interface Crossing {
   readonly analysis: StatementAnalysis
@@ -24,8 +27,8 @@ interface Crossing {
   /** The statement takes the snapshot of a REPEATABLE READ block. */
   readonly keepsSnapshot: boolean
   isProbed?: true
-  /** The statement has waited for other owners' latest commits: of `all` tenants, or only of those that it `named`. */
-  awaited?: 'all' | 'named'
+  /** The statement has waited for other owners' latest commits: the reason of that route. */
+  awaited?: string
   /** Why the statement has first left its database. */
   route?: keyof typeof ROUTES
 }
@@ -51,12 +54,7 @@ export class StatementCounter {
   /** Notes a verdict on the client's current statement, which may get several. */
   routed({ admission, route, analyzed }: Admitted, keepsSnapshot: boolean): void {
     if (route === undefined || analyzed === undefined) return
-    const awaited =
-      route.kind === 'wait' && route.reason === 'copy'
-        ? 'all'
-        : route.kind === 'ask' && route.reason === 'tenant-copies'
-          ? 'named'
-          : undefined
+    const awaited = BARRIERS.has(route.reason) && route.kind !== 'run' ? route.reason : undefined
     const isProbed = route.kind === 'ask' && route.reason === 'probes' && route.extent === 'remote'
     const leaves = route.kind === 'go' && (route.to === 'owner' || route.to === 'home' || route.to === 'complete-copy')
     if (!isProbed && awaited === undefined && !(leaves && admission.kind !== 'refuse')) return
@@ -76,10 +74,10 @@ export class StatementCounter {
     const route = server.address === destinations.reading.address ? undefined : crossing.route
     if ((route ?? isProbed ?? awaited) === undefined) return
     const outcome = route !== undefined ? 'forwarded' : isProbed ? 'probed' : 'waited'
-    const reason = awaited === 'named' ? 'needs-tenant-copies' : route
+    const reason = awaited === 'tenant-copies' ? 'needs-tenant-copies' : route
     const crossed: Crossed =
       outcome === 'waited'
-        ? whyWaited(analysis, crossing.keepsSnapshot)
+        ? whyWaited(crossing)
         : { outcome, reason: reason ?? 'asks-all-owners', why: whyCrossed(analysis, reason) }
     this.#unanswered.push(() => destinations.catalog.seen.cross(analysis, crossed, systemClock.nowMs() - sinceMs))
   }
@@ -135,12 +133,13 @@ export class StatementCounter {
   }
 }
 
-function whyWaited({ reach, why, pins }: StatementAnalysis, keepsSnapshot: boolean): Crossed {
+function whyWaited({ analysis: { reach, why, pins }, keepsSnapshot, awaited }: Crossing): Crossed {
   const waited = (reason: string, cause: string): Crossed => ({
     outcome: 'waited',
     reason,
     why: `The statement waits for the latest commits of other regions, because it ${cause}.`,
   })
+  if (awaited === 'global-rows') return waited('awaits-home', 'reads global rows, and its database may lack some')
   if (reach === 'open') return waited('awaits-all-owners', why ?? 'may read any tenant')
   if (keepsSnapshot) return waited('awaits-snapshot', 'takes the snapshot of a REPEATABLE READ transaction')
   const key = pins.find((pin) => pin.key)?.key

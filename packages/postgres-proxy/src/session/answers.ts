@@ -102,6 +102,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   }
   const refusal = isError ? fenceRefusal(reader) : undefined
   if (refusal !== undefined) replacement = onRefusal(session, refusal, isForClient)
+  if (isError) replacement = onViolatedKey(session, isForClient) ?? replacement
   // Count permanent refusals for `meridian status`, with the statement that has caused them (`suspect`). A stand-in was counted
   // when it was sent. An error without a detail is too long to be one of Meridian's.
   if (isError && isForClient && ofStandIn === undefined && detail !== '') {
@@ -151,6 +152,24 @@ function endReplayIfMatched(session: SessionContext, replay: Replay): void {
 }
 
 /**
+ * Replays the transaction if the router has found that its error for a violated key may come from an outdated copy.
+ *
+ * @returns the error for the client, if that is another than the database's
+ */
+function onViolatedKey(session: SessionContext, isForClient: boolean): Buffer | undefined {
+  const { router, recorder, destinations, upstream, server } = session
+  const verdict = router.takeKeyVerdict()
+  if (verdict === undefined || !isForClient) return undefined
+  const replacement = verdict.error && errorResponse('ERROR', verdict.error)
+  const error = replacement ?? server.peer.reader.peek(server.peer.reader.size)
+  if (verdict.isReplayed && error !== undefined && recorder.isKept && session.phase.name === 'passing') {
+    const key = destinations.routedKey(upstream.key)
+    session.enter({ name: 'rerouting', reroute: { key, isGlobal: false, staysFor: 'copy', error } })
+  }
+  return replacement
+}
+
+/**
  * Reacts to a write that the fence has refused. A write to a global table goes to the home, the region that owns those
  * tables. A session without a tenant goes to the owner of the first tenant that it writes.
  *
@@ -185,7 +204,7 @@ function onRefusal(
   // The home cannot take the write just now, as during its move. The transaction waits for it, and is replayed where it is.
   if (error !== undefined && mayAwaitHome(session)) {
     const own = destinations.routedKey(upstream.key)
-    session.enter({ name: 'rerouting', reroute: { key: own, isGlobal: false, awaitsHome: true, error } })
+    session.enter({ name: 'rerouting', reroute: { key: own, isGlobal: false, staysFor: 'home', error } })
     return undefined
   }
   // The four other outcomes, in order:

@@ -11,8 +11,8 @@ import type { Replay } from './replay/replay.ts'
 export interface Reroute {
   readonly key: Key
   readonly isGlobal: boolean
-  /** The transaction stays where it is, and waits until the home takes writes. */
-  readonly awaitsHome?: true
+  /** The transaction stays where it is. It waits until the `home` takes writes, or has met a `copy` that has caught up since. */
+  readonly staysFor?: 'home' | 'copy'
   /** The whole ErrorResponse. */
   readonly error: Buffer
 }

@@ -73,6 +73,7 @@ const OTHERS: Readonly<Record<string, string>> = {
   'needs-tenant-copies':
     'Each call waits for a round trip. If it is frequent, keep its tenants in one region, or make its tables directory tables.',
   'awaits-owner': AT_OWNER,
+  'awaits-home': 'See meridian status for why this database has lost its right to read global rows.',
   'awaits-snapshot': 'Name the tenant first, by SET LOCAL meridian.key, or use READ COMMITTED.',
   'late-local-copy': 'See meridian status for the lag of the copy, or allow older rows with meridian.max_age.',
   'takes-turn': 'Run a worker in each region, so that it finds its work there.',

@@ -105,9 +105,11 @@ export interface TransactionFacts {
   hasOldSnapshot(): boolean
   /** The transaction keeps a snapshot that was taken before the copy was known to have the latest commits (`hasLatest`). */
   hasEarlySnapshot(): boolean
+  /** The transaction keeps a snapshot that was taken before the database had the global rows that it must see. */
+  lacksGlobalRows(): boolean
   /**
    * The transaction may begin again for a newer snapshot, which it does only once. It has not used its snapshot, or belongs to
-   * an exact session and has only read. The replay then has to get the same results.
+   * an exact session and has locked no row and shown no generated value. The replay then has to get the same results.
    */
   mayRenewSnapshot(): boolean
   /** If the fence refused this statement for a global write, the proxy would certainly replay the transaction at the home. */
@@ -146,6 +148,12 @@ interface DatabaseFacts {
    * its transaction counts, as in PostgreSQL.
    */
   readonly hasLatest: boolean
+  /** The database and the transaction's snapshot have every acknowledged global write, so no session needs to wait for one. */
+  readonly hasGlobalRight: boolean
+  /** The database has the global rows that this session must see, with or without that right. */
+  hasGlobalRows(): boolean
+  /** The home has not answered for some seconds, or no database is the home. */
+  isHomeSilent(): boolean
   /** The copy may lack commits from before the session got its last advisory lock. */
   readonly isOlderThanLock: boolean
   /** Undefined while no home is known. */

@@ -19,6 +19,8 @@ export type { Facts, Holder, Owned, ProbeExtent } from './facts.ts'
 /** @internal */
 export type { Ask, Go, Route } from './outcomes.ts'
 /** @internal */
+export { mayReadGlobalRows } from './global-rows.ts'
+/** @internal */
 export { usesOf } from './per-database.ts'
 /** @internal */
 export { staysForGlobalWrite } from './pinning.ts'

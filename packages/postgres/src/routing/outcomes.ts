@@ -51,12 +51,12 @@ export type Go = { readonly kind: 'go' } & (
 
 /**
  * The statement is routed again after the database has sent its outstanding `responses`, or after the proxy's next poll of the
- * database. That poll may show that the proxy's cached schema is up to date (`catalog`), that the `copy` is current, or which
- * ranges of tenants the database owns (`ownership`).
+ * database. That poll may show that the proxy's cached schema is up to date (`catalog`), that the `copy` or the `global-rows`
+ * are current, or which ranges of tenants the database owns (`ownership`).
  */
 interface Wait {
   readonly kind: 'wait'
-  readonly reason: 'responses' | 'catalog' | 'copy' | 'ownership'
+  readonly reason: 'responses' | 'catalog' | 'copy' | 'global-rows' | 'ownership'
 }
 
 interface Refuse {

@@ -81,7 +81,7 @@ export const REFUSALS = {
   },
   'old-snapshot': {
     code: '0A000',
-    when: "A `REPEATABLE READ` transaction that has named a tenant, or has left the proxy's region, reads tenants of other owners. Its snapshot may lack their latest rows, and it cannot begin again, as after a write.",
+    when: "A `REPEATABLE READ` transaction that has named a tenant, or has left the proxy's region, reads tenants of other owners. Its snapshot may lack their latest rows, and it cannot begin again, as after a row lock or a write with `RETURNING`.",
     message: OLD_SNAPSHOT,
     hint: '{remedy}',
     remedy: `${NAME_TENANT}, or use \`READ COMMITTED\`. A session with a tenant can also allow older rows with \`meridian.max_age\`.`,
@@ -313,6 +313,26 @@ export const REFUSALS = {
     hint: 'See meridian status. {remedy}',
     remedy: `See \`meridian status\`. ${NAME_TENANT}, or allow older rows with \`meridian.max_age\`.`,
   },
+  'global-rows-are-late': {
+    code: '57P03',
+    when: 'The statement reads global rows in a database that is not sure to have the latest, as in a region that is cut off, and the home has not confirmed them in time.',
+    message:
+      'meridian: this statement reads global rows, and this database may lack their latest changes: the home does not answer, or its changes do not arrive',
+    hint: `See meridian status. ${ALLOW_OLDER_ROWS}`,
+  },
+  'key-is-unconfirmed': {
+    code: '57P03',
+    when: "A write violates a unique or foreign key in the copy of another region's rows, and that region has not confirmed them in time.",
+    message:
+      'meridian: this write violates {constraint} in a copy that may be outdated, and the region that owns the rows does not confirm it',
+    hint: SEE_STATUS,
+  },
+  'key-was-outdated': {
+    code: '40001',
+    when: "A write has violated a unique or foreign key only because the copy of another region's rows lagged, and the proxy could not replay its transaction.",
+    message: "meridian: this write has violated {constraint} only in an outdated copy of another region's rows",
+    hint: 'Run the transaction again.',
+  },
   'complete-copy-is-late': {
     code: '57P03',
     when: 'The statement has to be forwarded, and the region with a copy of every tenant is down or lags.',
@@ -323,7 +343,7 @@ export const REFUSALS = {
   },
   'snapshot-before-copy': {
     code: '40001',
-    when: "A `REPEATABLE READ` transaction took its snapshot while the region's copy lagged, and now reads other regions' tenants. It cannot begin again, as after a write.",
+    when: "A `REPEATABLE READ` transaction took its snapshot while the region's copy lagged, and now reads other regions' tenants or global rows. It cannot begin again, as after a row lock or a write with `RETURNING`.",
     message: OLD_SNAPSHOT,
     hint: 'Run the transaction again.',
   },

@@ -15,6 +15,7 @@ import { partsOf } from '../statements/parts.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
 import { areChecksOn } from './facts.ts'
 import type { Facts } from './facts.ts'
+import { routeGlobalRead } from './global-rows.ts'
 import { onNamedTenant, routeFirstSnapshot } from './latest.ts'
 import { run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
@@ -33,7 +34,10 @@ export function route(analysis: StatementAnalysis, facts: Facts): Route {
   if (ofLock !== undefined) return ofLock
   const ofRows = routeRows(analysis, facts)
   const outcome = ofRows.kind === 'run' ? routeUses(analysis, facts, ofRows) : ofRows
-  return outcome.kind === 'run' ? (routeFirstSnapshot(facts) ?? outcome) : outcome
+  // Probes may find the statement's tenants in global rows.
+  if (outcome.reason === 'probes') return routeGlobalRead(analysis, facts) ?? outcome
+  if (outcome.kind !== 'run') return outcome
+  return routeFirstSnapshot(facts) ?? routeGlobalRead(analysis, facts) ?? outcome
 }
 
 /**

@@ -14,7 +14,7 @@ import {
   MAY_NEED_HOME,
   parseCatalog,
 } from '@meridian/postgres/statements'
-import type { AnalyzedText } from '@meridian/postgres/statements'
+import type { AnalyzedText, Catalog } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import type { Destinations } from '../../destinations.ts'
 import { ownLogin } from '../../fence-watch.ts'
@@ -65,6 +65,8 @@ export class SharedCatalog {
   readonly scanPool: ScanPool = new ScanPool()
   /** The text of the catalog, from which the workers of the pool build their own analyzers. */
   json: string | undefined
+  /** The relations, by their names without the schema. */
+  tables: Catalog['tables'] = new Map()
   /** When a session last created, altered or dropped a function, which may have made the catalog outdated. */
   doubtedAtMs = -Infinity
   /** When the catalog is last known to have matched the database. */
@@ -213,7 +215,9 @@ export class SharedCatalog {
         const text = (await ask(CATALOG_FINGERPRINT_SQL).catch(unlessRefused)) ?? ''
         await this.forSessions.read(server, signal)
         const json = decoded(await ask(CATALOG_SQL))
-        const analyzer = (this.#analyzer = new Analyzer(parseCatalog(json)))
+        const catalog = parseCatalog(json)
+        const analyzer = (this.#analyzer = new Analyzer(catalog))
+        this.tables = catalog.tables
         // An unchanged text keeps its old string, so that comparisons with it stay cheap.
         if (json !== this.json) this.json = json
         this.seen.useCatalog(this.json)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { isAfterReadsOf, isCurrent, viewAfter } from './copy-watch.ts'
 
 describe('a copy lease', () => {
-  const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
+  const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity, globalAtMs: -Infinity }
   const polled = {
     isOn: true,
     state: 'complete',
@@ -52,6 +52,20 @@ describe('a copy lease', () => {
   ])('%s', (_, status, wanted) => {
     const expected = [receipt('ap', 8, 9_700), receipt('us', 7), receipt('ap', 9)]
     expect(viewAfter(NEVER, { ...polled, ...status }, 10_000, expected).leasedAtMs).toBe(wanted)
+  })
+
+  it.each([
+    ['are not checked by an old schema', {}, Infinity],
+    ['are exact until shortly before the right ends', { globalRightMs: 1_000 }, 10_980],
+    ['are unknown without the right', { globalRightMs: 0, homeNode: 'eu' }, -Infinity],
+    ['are as new as a receipt of the home', { globalRightMs: 0, homeNode: 'us' }, 9_900],
+    ['but not of a former home', { globalRightMs: 0, homeNode: null }, -Infinity],
+    ['are at least as new as a complete copy', { globalRightMs: 0, ageMs: 5_000, receipts: {} }, 5_000],
+  ])('global rows %s', (_, status, wanted) => {
+    const after = viewAfter(leased, { ...polled, ageMs: null, receipts: { us: 7 }, ...status }, 10_000, [
+      receipt('us', 7),
+    ])
+    expect(after.globalAtMs).toBe(wanted)
   })
 
   it('is not renewed by receipts in the reading database, although they show that it has the latest commits', () => {

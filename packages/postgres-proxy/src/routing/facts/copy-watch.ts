@@ -56,6 +56,11 @@ export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'sta
    * their clients can read their own writes here.
    */
   readonly leasedAtMs: number
+  /**
+   * The database has every global write that is acknowledged before this time, which lies in the future while it has the right
+   * to read global rows. Infinity if the database does not check that.
+   */
+  readonly globalAtMs: number
 }
 
 /** A period in which the database deletes no copied rows. A statement that reads the copy must begin and end within one era. */
@@ -94,7 +99,7 @@ export interface Receipt {
 
 /** The most receipts that are awaited at one time. The oldest are dropped. */
 const EXPECTED_MAX = 1024
-const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
+const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity, globalAtMs: -Infinity }
 /** The view of a database whose Meridian schema is too old to report on its copy. */
 const UNCHECKED: CopyView = {
   ...NEVER,
@@ -104,6 +109,7 @@ const UNCHECKED: CopyView = {
   receipts: {},
   polledAtMs: Infinity,
   completeAtMs: Infinity,
+  globalAtMs: Infinity,
 }
 
 /** Whether the copy is complete and recent enough for a statement at `nowMs`. */
@@ -132,6 +138,17 @@ export const isAfterReadsOf = (poll: CopyView, copy: CopyView | undefined): bool
 const provenAtMs = (applied: CopyStatus['receipts'], node: string, expected: readonly Receipt[]): number =>
   expected.findLast((each) => each.node === node && each.lsn <= (applied[node] ?? -1))?.atMs ?? -Infinity
 
+/** Returns the `globalAtMs` of a view by the database's right to read global rows, and by the receipts of the home. */
+function globalTimeAfter(beforeMs: number, status: CopyStatus, sentAtMs: number, expected: readonly Receipt[]): number {
+  const { globalRightMs, homeNode, receipts } = status
+  if (globalRightMs === undefined) return Infinity
+  return Math.max(
+    beforeMs === Infinity ? -Infinity : beforeMs,
+    globalRightMs > 0 ? sentAtMs + globalRightMs * SAFE_SHARE : -Infinity,
+    typeof homeNode === 'string' ? provenAtMs(receipts, homeNode, expected) : -Infinity,
+  )
+}
+
 /** Returns the view after a poll. @param expected receipts that may prove the copy newer than its heartbeats do, oldest first */
 export function viewAfter(
   before: typeof NEVER,
@@ -148,6 +165,7 @@ export function viewAfter(
     isUnread,
     receipts,
     polledAtMs: sentAtMs,
+    globalAtMs: globalTimeAfter(before.globalAtMs, status, sentAtMs, expected),
   }
   // `ageMs` is the copy's age by its heartbeats. An incomplete copy has none.
   if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
@@ -163,6 +181,7 @@ export function viewAfter(
     ...seen,
     completeAtMs: sentAtMs,
     currentAtMs: Math.max(currentAtMs, atMs),
+    globalAtMs: Math.max(seen.globalAtMs, atMs),
     leasedAtMs: status.isLeased ? Math.max(leasedAtMs, leasableAtMs) : leasedAtMs,
   }
 }

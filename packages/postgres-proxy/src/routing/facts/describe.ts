@@ -11,11 +11,12 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { Facts } from '@meridian/postgres/routing'
+import { rangeContains } from '@meridian/topology'
 import type { Statement } from '../../sql/statements.ts'
 import { asBytes, CLIENT, FAILED, IDLE, IN_TRANSACTION } from '../../wire/messages.ts'
 import { restOfBatch, typesOf } from '../first-statement.ts'
 import { completeCopyFor } from '../forwarding.ts'
-import { isOverdue } from '../outage.ts'
+import { isDown, isOverdue } from '../outage.ts'
 import type { RoutedSession } from '../routed-session.ts'
 import type { RouterView, Subject } from '../router-view.ts'
 import { isCatalogFresh } from './catalog.ts'
@@ -92,7 +93,7 @@ function transactionFacts(router: RouterView, wanted: Wanted): Facts['transactio
     mayBeginAgain &&
     recorder.isKept &&
     !transaction.hasRenewedSnapshot &&
-    (!transaction.hasUsedSnapshot || (wanted.isExact && transaction.onlyReads))
+    (!transaction.hasUsedSnapshot || (wanted.isExact && transaction.mayRunAgain && globalWrite.table === undefined))
   return {
     isOpen: !exchange.isIdle,
     isAnswered: exchange.isAnswered,
@@ -129,6 +130,7 @@ function transactionFacts(router: RouterView, wanted: Wanted): Facts['transactio
         ? hasEarlySnapshot() && !mayRenewSnapshot()
         : snapshot !== undefined && !isCopyCurrent(router, wanted, snapshot.view, snapshot.atMs, snapshot.atMs),
     hasEarlySnapshot,
+    lacksGlobalRows: () => snapshot !== undefined && !hasGlobalRows(router, wanted, snapshot.view),
     mayRenewSnapshot,
     wouldReplayAtHome: () => transaction.onlyReads && wouldReplayAtHome(session),
   }
@@ -165,7 +167,7 @@ function databaseFacts(
   sinceMs: number,
   nowMs: number,
 ): Facts['database'] {
-  const [{ session }, { view, analyzed, checksRows }] = [router, subject]
+  const [{ session, transaction }, { view, analyzed, checksRows }] = [router, subject]
   const { destinations, server, tenancy } = session
   const pausedAtMs = destinations.copyAt(server.address)?.pausedAtMs ?? -Infinity
   return {
@@ -186,6 +188,15 @@ function databaseFacts(
     hasPolled: view !== undefined && view.polledAtMs >= sinceMs,
     // `currentAtMs` is the time up to which the copy has all commits.
     hasLatest: view !== undefined && view.currentAtMs >= wanted.latestAtMs,
+    hasGlobalRight:
+      view !== undefined &&
+      view.globalAtMs >= sinceMs &&
+      (transaction.snapshot?.view.globalAtMs ?? Infinity) >= (transaction.snapshotDueMs ?? sinceMs),
+    hasGlobalRows: () => view !== undefined && hasGlobalRows(router, wanted, view),
+    isHomeSilent: () => {
+      const home = destinations.find(destinations.homeKey)
+      return typeof home === 'string' || isDown(session, home.clientAddress, false)
+    },
     // The copy may lack commits from before the session got its last advisory lock. `leasedAtMs` is like `currentAtMs`, but
     // counts only the polls in which the database has allowed reads of its copy. `isCurrent` normally goes by that time too.
     isOlderThanLock: view !== undefined && view.leasedAtMs < session.locks.floorMs,
@@ -227,8 +238,9 @@ function databaseFacts(
  *     client.
  */
 function isCopyCurrent(router: RouterView, wanted: Wanted, view: CopyView, nowMs: number, sinceMs: number): boolean {
-  if (wanted.isExact && isCurrent(view, nowMs, { sinceMs, floorMs: wanted.latestAtMs, maxAgeMs: Infinity })) return true
   const { destinations, server, tenancy, locks } = router.session
+  const latest = { sinceMs, floorMs: Math.max(wanted.latestAtMs, locks.floorMs), maxAgeMs: Infinity }
+  if (wanted.isExact && isCurrent(view, nowMs, latest)) return true
   const { reading } = destinations
   const { allowsOld, keepsSnapshot } = router.settings
   const maxAgeMs = wanted.isExact ? COPY_LEASE.ageMs : (router.settings.maxAgeMs ?? 0)
@@ -248,6 +260,19 @@ function isInBlock({ exchange, transaction, client }: RoutedSession, { shape }: 
   if (shape.begins) return shape.afterEnd === undefined
   if (exchange.status === IN_TRANSACTION || (!exchange.isIdle && transaction.boundaries.hasBegin)) return true
   return client.reader.type === CLIENT.bind && typesOf(restOfBatch(client.reader)).lastIndexOf('B') > 0
+}
+
+/**
+ * Whether the session's database had, at the poll `view`, the global rows that the session must see. One that allows older rows
+ * must still see its own writes. The home itself has them all for as long as it holds its lease.
+ */
+function hasGlobalRows({ session, settings, transaction, write }: RouterView, wanted: Wanted, view: CopyView): boolean {
+  const { destinations, server, upstream } = session
+  const dueMs = settings.keepsSnapshot ? (transaction.snapshotDueMs ?? wanted.latestAtMs) : wanted.latestAtMs
+  const allowedMs = wanted.isExact ? 0 : (settings.maxAgeMs ?? 0)
+  if (view.globalAtMs >= Math.max(dueMs - allowedMs, write.globalCommitAtMs)) return true
+  const { owned } = destinations.watch(server.address, upstream.options.login)
+  return owned.some((range) => rangeContains(range, destinations.homeKey))
 }
 
 function statementFacts(session: RoutedSession, subject: Subject, sinceMs: number, nowMs: number): Facts['statement'] {

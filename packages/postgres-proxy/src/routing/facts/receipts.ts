@@ -64,9 +64,14 @@ export class Receipts {
     for (const source of sources) if (source !== address) this.#request(address, source, sinceMs, login)
   }
 
+  /** Closes the connections. The next request opens one again. */
+  disconnect(): void {
+    this.#connections.close()
+  }
+
   close(): void {
     this.#closed.abort()
-    this.#connections.close()
+    this.disconnect()
   }
 
   #request(address: string, source: string, sinceMs: number, login: ServerLogin): void {

@@ -15,6 +15,7 @@ describe('the settings', () => {
   it.each([
     ['', 'table notes', true],
     ['0', 'table notes', true],
+    ['100ms', 'table notes', true],
     ['2s', 'table notes', false],
     ['2s', 'begin; table notes', false],
     ['2s', 'reset meridian.max_age; table notes', true],

@@ -12,6 +12,8 @@ export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'tran
   .map((name) => `pg_catalog.current_setting('${name}', true)`)
   .join(', ')}`
 
+/** Heartbeats cannot prove a copy to be younger than this, ms. So a session that allows less reads exactly, which is quicker. */
+const AGE_MS_MIN = 500
 const UNITS_MS: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1e3, min: 60e3, h: 3_600e3, d: 86_400e3 }
 /** A loose test for a text that may set or reset one of these settings. */
 const MAY_CHANGE = /isolation|max_age|rows|regional|\b(?:reset|discard)\b/i
@@ -72,7 +74,7 @@ function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], 
  */
 export class ReadSettings {
   isKnown = false
-  /** 0 in an exact session, which must see every earlier commit. Undefined if the setting is invalid. */
+  /** 0 without the setting, and undefined if it is invalid. */
   maxAgeMs: number | undefined = 0
   /** `meridian.rows` is `owned`. */
   keepsToOwned = false
@@ -86,6 +88,11 @@ export class ReadSettings {
   /** The session accepts a copy that is too old for a copy lease (`COPY_LEASE.ageMs`). */
   get allowsOld(): boolean {
     return typeof this.maxAgeMs === 'number' && this.maxAgeMs > COPY_LEASE.ageMs
+  }
+
+  /** The session must see every earlier commit. */
+  get isExact(): boolean {
+    return this.maxAgeMs !== undefined && this.maxAgeMs < AGE_MS_MIN
   }
 
   get isSerializable(): boolean {
@@ -126,7 +133,7 @@ export class ReadSettings {
     const changes = shape.isAtomic ? undefined : (scanned?.settingChanges ?? settingChangesIn(sql))
     const mayRevert = this.#mayRevert && (shape.afterEnd === 'work' || shape.worksAfterRewind)
     return {
-      isExact: this.maxAgeMs === 0 || changes?.mayResetAge === true || mayRevert,
+      isExact: this.isExact || changes?.mayResetAge === true || mayRevert,
       isSerializable: this.isSerializable || changes?.becomesSerializable === true,
       keepsSnapshot: this.keepsSnapshot || changes?.becomesRepeatable === true,
       keepsToOwned:

@@ -6,7 +6,7 @@
 import { systemClock } from '@meridian/loop'
 import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../../sql/statements.ts'
-import { isAcceptedHere, onlyReads } from '../harmless.ts'
+import { isAcceptedHere, mayRunAgain, onlyReads } from '../harmless.ts'
 import { OpenPortals } from '../open-portals.ts'
 import type { RoutedSession } from '../routed-session.ts'
 import type { CopyView } from './copy-watch.ts'
@@ -32,6 +32,8 @@ export class TransactionRecord {
   hasLocked = false
   /** No statement so far may have changed or locked anything. */
   onlyReads = true
+  /** Every statement so far may run again in this database, as for a newer snapshot. */
+  mayRunAgain = true
   /** No statement so far can write a row that this database does not own, which would force a replay in another. */
   isAcceptedHere = true
   /** A statement may have changed rows in this database, also in WITH or in a function, which no command tag shows. */
@@ -102,6 +104,7 @@ export class TransactionRecord {
   /** Notes a statement that has left the proxy, or was refused. @param named its tenants */
   noteEnded(session: RoutedSession, analysis: StatementAnalysis | undefined, named: Named | undefined): void {
     this.onlyReads &&= onlyReads(analysis)
+    this.mayRunAgain &&= mayRunAgain(analysis)
     this.isAcceptedHere &&= isAcceptedHere(session, analysis, named)
     this.#search?.end(named)
   }

@@ -101,8 +101,8 @@ export function repeat(session: SessionContext): void {
  * Sends the transaction to the owner of the refused row. If it cannot go, the client gets the fence's refusal, or the reason
  * if a retry would fail too. No response may be outstanding.
  */
-export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, error }: Reroute): void {
-  if (awaitsHome) return replayAfterHome(session, key, error)
+export function reroute(session: SessionContext, { key, isGlobal, staysFor, error }: Reroute): void {
+  if (staysFor !== undefined) return replayInPlace(session, key, staysFor, error)
   session.enter(PASSING)
   session.recorder.reroutes++
   completeAnswer(session, error)
@@ -120,11 +120,11 @@ export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, er
   session.toClient.add(replaced(session.toClient.take(), error, obstacle))
 }
 
-/** Replays the transaction in place once the home takes writes again. If it cannot, the client gets the retryable refusal. */
-function replayAfterHome(session: SessionContext, key: Key, error: Buffer): void {
+/** Replays the transaction in its present database. If that cannot be done, the client gets the error. */
+function replayInPlace(session: SessionContext, key: Key, cause: 'home' | 'copy', error: Buffer): void {
   session.enter(PASSING)
   completeAnswer(session, error)
-  relocate(session, key, 'home', error)
+  relocate(session, key, cause, error)
 }
 
 /**
@@ -151,18 +151,19 @@ function completeAnswer({ recorder, toClient, client }: SessionContext, refusal:
  *    them again. From here on, an obstacle fails the transaction (`failWith`).
  *
  * @param cause the client has `named` a tenant, or the transaction writes `global` rows, or it uses `rows` of a tenant that it
- *   has not named. With `home`, it keeps its route, and waits until the home accepts writes before the replay
+ *   has not named. With `home` and `copy`, it keeps its route. With `home`, it waits until the home accepts writes
  * @param refusal the fence's error among the responses that the client has not got
  * @returns the error that says why it cannot be done, or undefined if the replay has begun
  */
 export function relocate(
   session: SessionContext,
   target: Key,
-  cause: Reason | 'home',
+  cause: Reason | 'home' | 'copy',
   refusal?: Buffer,
 ): SqlError | undefined {
   const { recorder, tenancy, watch, server, exchange } = session
   const [{ unnamed }, current] = [recorder, watch.statement]
+  const keepsRoute = cause === 'home' || cause === 'copy'
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
   const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
   // `replayValue` is set if the transaction has written only global rows. It has the values, such as ids, that the database
@@ -227,7 +228,7 @@ export function relocate(
   session.transaction.globalWrite.forget()
   // Both calls route the transaction by the key. `visit` also records that the client has not asked for that.
   if (reason === 'named') tenancy.divert(key)
-  else if (reason !== 'home') tenancy.visit(key)
+  else if (!keepsRoute) tenancy.visit(key)
   if (stays) recorder.noteStay()
   session.meter?.replays()
 
@@ -286,13 +287,13 @@ export function relocate(
     const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined, mayTakeSnapshot)
     // A database outside the home refuses a global write that comes before any use of its tenants. The setting `MIXED.replayed`
     // asks it to make the write tentative instead. Three kinds of replay get a `value` for it:
-    // - One after a wait for the home keeps its route, and so also the value of the last replay, if any.
+    // - One that keeps its route also keeps the value of the last replay, if any.
     // - One that stays gets `mayStay`, which asks for tentative writes if this database can commit them.
     // - One that has written only global rows must generate the same ids again, because the client may have seen them.
     //   `replayValue` is an `x` followed by those ids. `currval` fails after an id was reused, so a transaction that calls it
     //   gets the `x` alone, and new ids.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
-    const value = cause === 'home' ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
+    const value = keepsRoute ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
     recorder.replayedWith = value
     const recording = value ? withSetting(checked, MIXED.replayed, value, mayTakeSnapshot) : checked
     play(session, recording)
@@ -302,8 +303,8 @@ export function relocate(
     replay.isUnseen = taken.received.length === 0
     replay.isBlock = statements[0]?.shape.begins === true
     // `kind` identifies the statements in the statistics by which `giveUp` recognizes replays that always differ. A replay
-    // after a wait for the home is not counted, because the transaction's next attempt needs none.
-    if (replay.isChecking && cause !== 'home' && !isRepeatable(session, statements))
+    // that keeps its route is not counted, because the transaction's next attempt needs none.
+    if (replay.isChecking && !keepsRoute && !isRepeatable(session, statements))
       replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
     return { name: 'replaying', replay }
   }
