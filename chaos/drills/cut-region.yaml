@@ -2,6 +2,7 @@ name: cut-region
 description: >-
   A region is cut off from all others, and keeps running. It stops writing before its standby takes over, and lists
   the lost writes when the link is back.
+policy: { maxLag: 30s }
 workload: { kind: auto }
 objectives: { recoveryTime: 15s, lostWrites: declared, takeovers: 1 }
 steps:

@@ -2,6 +2,7 @@ name: flap-region
 description: >-
   The links of a region are cut and healed in turn, for 2 s each. Only one region at a time writes to its range, and
   all clients write again when the links stay whole.
+policy: { maxLag: 30s }
 workload: { kind: auto }
 # No limit on takeovers: the region may lose its lease again after it has lost its ranges, and that counts as one.
 objectives: { lostWrites: declared }

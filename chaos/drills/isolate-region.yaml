@@ -2,6 +2,7 @@ name: isolate-region
 description: >-
   The servers and nodes of a region drop the traffic of other regions. Its own clients write until its lease ends, and
   the quarantine lists these writes afterwards. On a deployment it needs --accept-loss.
+policy: { maxLag: 30s }
 workload: { kind: auto }
 objectives: { recoveryTime: 20s, lostWrites: declared, takeovers: 1 }
 stopIf:

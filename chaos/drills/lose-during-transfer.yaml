@@ -2,6 +2,7 @@ name: lose-during-transfer
 description: >-
   The source of a transfer is lost while the range is frozen. The transfer commits or aborts, and one region goes on
   with the range.
+policy: { maxLag: any }
 # A freeze ends after 10 s. The 15 s of a failover follow.
 objectives: { recoveryTime: 25s, lostWrites: declared, takeovers: 1 }
 steps:

@@ -2,6 +2,7 @@ name: lose-transfer-target
 description: >-
   The nodes of the target die during a transfer. The transfer aborts, and the source keeps the range and goes on
   writing.
+policy: { maxLag: any }
 # The target's own range has no nodes meanwhile. All others must take writes.
 stopIf:
   - unavailable: { outside: $heir, for: 5s }

@@ -2,6 +2,7 @@ name: partition-storm
 description: >-
   All regions are cut off from each other for longer than every lease, and all reconnect at the same moment. Nothing
   is taken over, and no write is lost.
+policy: { maxLag: any }
 objectives: { recoveryTime: 45s, takeovers: 0 }
 steps:
   - cut: {}

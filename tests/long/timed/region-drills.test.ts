@@ -13,6 +13,7 @@ afterAll(() => opened.disposeAsync())
 
 it.each([
   ['lose-region-postgres', 1],
+  ['fail-over-by-hand', 1],
   ['lose-database', 1],
   ['fill-slot', 0],
   ['halt-migration', 1],

@@ -90,7 +90,7 @@ describe('while a stream stands still', () => {
     const check = 'drill check lose-region-postgres --set region=us-east'
     // Only this program knows labs.
     const { code, out } = await meridianProcess(scene.cluster.world.dataDir, ...check.split(' '))
-    expect([code, out]).toEqual([6, expect.stringContaining('4 ranges would not be taken over')])
+    expect([code, out]).toEqual([6, expect.stringContaining('2 ranges would not be taken over')])
     expect(out).not.toContain('needs a lab')
   })
 })

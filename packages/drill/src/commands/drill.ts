@@ -112,12 +112,14 @@ function addRandom(group: Command, labs: Labs): void {
     .command('random')
     .summary('Run random events under every kind of write, in a new lab.')
     .description(
-      'Draws faults and operations from a seed, also two at once, and runs them as a drill on PostgreSQL. The drill is ' +
+      'Draws faults and operations from a seed, also two at once, and runs them as a drill on PostgreSQL. With the ' +
+        'default policy it acts as the person, and no write may be lost unless a step has accepted that. The drill is ' +
         'saved as drill.yaml beside its report, and drill run repeats it. Exits with 6 unless it has passed.',
     )
     .option('--seed <n>', "seed of the events, and of the workload's choices; default: a new one")
     .option('--events <n>', 'how many events, at most 15', '6')
-    .option('--synchronous', 'let the commits of each database wait for another region')
+    .option('--max-lag <duration>', 'let standbys take over by themselves if they lack at most so much, such as 1m')
+    .option('--synchronous', 'let the commits of each database wait for another region, which takes over by itself')
     .option(...SET)
     .option(...OUT)
     .option(...BASE_PORT)

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { durationMs, isMeridianError, regionId } from '@meridian/topology'
+import { durationMs, FAILOVER_POLICIES, isMeridianError, parseMaxLag, regionId } from '@meridian/topology'
 
 export const STEPS_MAX = 100
 export const FAULT_MS_MAX = 3_600_000
@@ -152,6 +152,11 @@ export const STEPS = {
   migrate: mapping(operation).describe("Adds a column to the workload's table with schema run. Lab only."),
   'change-password': mapping(operation).describe("Changes the password of the workload's role. Lab only."),
   'restore-point': mapping(operation).describe('Runs restore-point create. Lab only.'),
+  'fail-over': mapping({
+    region: lasting.region,
+    poweredOff: z.boolean().default(false).describe("Nothing of the region runs, so don't wait for its budget."),
+    ...operation,
+  }).describe('Runs region failover, as a person would, and so accepts the loss that the command states.'),
   transfer: mapping({
     to: region.default('$heir'),
     until: z.enum(['begun', 'frozen', 'ended']).default('ended'),
@@ -212,6 +217,21 @@ export type WorkloadSpec = z.output<typeof workloadSpec>
 
 const count = z.int().min(0)
 
+/** The options of `range policy`. */
+const policy = mapping({
+  failover: z.enum(FAILOVER_POLICIES).optional().describe('auto: a synchronous standby that is in step takes over.'),
+  maxLag: parsedBy(parseMaxLag, '30s or any')
+    .optional()
+    .describe('A standby that lacks at most so much takes over by itself. On reference nodes it means any.'),
+  budget: duration.optional().describe('With manual: how long an owner may write without contact.'),
+})
+  .refine(({ failover, maxLag }) => (failover ?? maxLag) !== undefined, 'name failover or maxLag')
+  .refine(
+    ({ failover, maxLag }) => failover !== 'manual' || maxLag === undefined,
+    'maxLag contradicts failover: manual',
+  )
+  .refine(({ failover, budget }) => failover === 'manual' || budget === undefined, 'a budget needs failover: manual')
+
 export const drillFile = mapping({
   name,
   description: z.string().max(1000).default(''),
@@ -225,14 +245,20 @@ export const drillFile = mapping({
   })
     .prefault({})
     .describe('The lab that is started if no cluster is named.'),
+  policy: policy
+    .optional()
+    .describe("The takeover policy of a lab, and of the workload's own keyspace. Your cluster keeps its policies."),
   workload: workloadSpec.prefault({}),
   objectives: mapping({
     recoveryTime: duration.optional().describe('RTO: the longest time in which a client could not write to a range.'),
     controlRecoveryTime: duration.optional().describe('The longest time without a commit of the global tier.'),
     lostWrites: z
-      .union([z.literal('declared'), count], { error: 'write declared, or a number' })
+      .union([z.literal(['declared', 'accepted']), count], { error: 'write declared, accepted, or a number' })
       .default(0)
-      .describe('Most acknowledged writes that may be lost. declared: any number that the quarantine lists.'),
+      .describe(
+        'Most acknowledged writes that may be lost. declared: any number that the quarantine lists. accepted: only ' +
+          'those of them that a step fail-over or promote has given up.',
+      ),
     lostAge: duration.optional().describe('RPO: the age of the oldest lost write when its region stopped writing.'),
     failedWrites: count.optional().describe('Most writes that fail, or whose outcome is unknown.'),
     takeovers: count.optional().describe('Most takeovers of regions.'),

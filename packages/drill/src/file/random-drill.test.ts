@@ -10,10 +10,17 @@ const orders = Array.from({ length: SEEDS }, (_, seed) => ({
   seed,
   events: seed % 2 === 0 ? EVENTS_MAX : 1 + (seed % EVENTS_MAX),
   synchronous: seed % 5 === 0,
+  maxLag: seed % 3 === 0 ? '1m' : undefined,
 }))
 const drills = orders.map((order) => parseDrill(randomDrill(order), `seed ${order.seed}`).drill)
 
-const isEvent = (step: Step): boolean => isFault(step.name) || isOperation(step)
+/** Without the steps of the person, who switches a lost region off and fails it over. */
+const eventsIn = (steps: readonly Step[]): Step[] =>
+  steps.filter((step, at) => {
+    const isSwitchingOff = steps[at + 1]?.name === 'fail-over'
+    return (isFault(step.name) || isOperation(step)) && step.name !== 'fail-over' && !isSwitchingOff
+  })
+const staysLost = (step: Step): boolean => isWhole(step) && fieldOf(step, 'for') === 300_000
 const isHealed = (step: Step | undefined): boolean => step?.name === 'until' && step.with === 'healed'
 const fieldOf = (step: Step, key: string): unknown => new Map(Object.entries(step.with)).get(key)
 const regionsOf = (step: Step): unknown[] => [fieldOf(step, 'region'), fieldOf(step, 'from')].filter(Boolean)
@@ -40,7 +47,7 @@ describe('a random drill', () => {
 
   it('has the events that were asked for, runs in a new lab, and begins and ends healed', () => {
     for (const [at, drill] of drills.entries()) {
-      expect(drill.steps.filter(isEvent), drill.name).toHaveLength(orders[at]?.events ?? 0)
+      expect(eventsIn(drill.steps), drill.name).toHaveLength(orders[at]?.events ?? 0)
       expect(drill.lab.synchronous, drill.name).toBe(orders[at]?.synchronous)
       expect(refusalsOf(drill, { isLab: true, isOwnLab: true, acceptLoss: false }), drill.name).toEqual([])
       expect([drill.steps[0], drill.steps.at(-1)].map(isHealed), drill.name).toEqual([true, true])
@@ -51,7 +58,7 @@ describe('a random drill', () => {
     for (const drill of drills) {
       const rounds = roundsOf(drill)
       for (const [at, round] of rounds.entries()) {
-        const events = round.filter(isEvent)
+        const events = eventsIn(round)
         const says = `${drill.name}: ${events.map((step) => stepText(step)).join(' and ')}`
         const endangering = events.filter(endangersLease)
         const hit = events.filter(({ name }) => isFault(name)).flatMap(regionsOf)
@@ -60,7 +67,7 @@ describe('a random drill', () => {
         expect(new Set(hit).size, says).toBe(hit.length)
         const losesCopies = endangering.length > 0 || events.some((step) => fieldOf(step, 'process') === 'postgres')
         expect(losesCopies && events.some(({ name }) => name === 'promote'), says).toBe(false)
-        const needsHeal = events.some((step) => isWhole(step) || step.name === 'evacuate')
+        const needsHeal = events.some((step) => staysLost(step) || step.name === 'evacuate')
         expect(round.at(-1)?.name === 'heal', says).toBe(needsHeal)
         const returned = (rounds[at + 1] ?? []).flatMap((step) => (step.name === 'return' ? step.with : []))
         expect(returned, says).toEqual(endangering.flatMap(regionsOf))
@@ -71,7 +78,7 @@ describe('a random drill', () => {
   it('repeats an operation only beside another event, and transfers a range only to another region', () => {
     for (const drill of drills) {
       let owner = drill.region
-      for (const events of roundsOf(drill).map((round) => round.filter(isEvent))) {
+      for (const events of roundsOf(drill).map(eventsIn)) {
         for (const step of events.filter(isOperation)) {
           expect(step.with.repeat, drill.name).toBe(events.length === 2)
           if (step.name !== 'transfer') continue
@@ -82,16 +89,33 @@ describe('a random drill', () => {
     }
   })
 
-  it('allows lost writes only if an event can lose some', () => {
-    for (const { name, steps, lab, objectives } of drills) {
-      const isLossy = steps.some((step) => step.name === 'promote' && step.with.lose !== undefined)
-      const mayLose = isLossy || (!lab.synchronous && steps.some(endangersLease))
-      expect(objectives.lostWrites, name).toBe(mayLose ? 'declared' : 0)
+  it('allows a loss that no step has accepted only within the lag that its policy states', () => {
+    for (const { name, steps, lab, objectives, policy } of drills) {
+      const mayLose = policy?.maxLag !== undefined && !lab.synchronous && steps.some(endangersLease)
+      const expected = mayLose ? ['declared', 60_000] : ['accepted', undefined]
+      expect([objectives.lostWrites, objectives.lostAge], name).toEqual(expected)
+    }
+  })
+
+  it('keeps the default policy unless asked, and then fails a lost region over once it is switched off', () => {
+    for (const [at, drill] of drills.entries()) {
+      const isByHand = orders[at]?.synchronous === false && orders[at].maxLag === undefined
+      expect(drill.policy === undefined, drill.name).toBe(isByHand)
+      for (const round of roundsOf(drill)) {
+        const lost = isByHand ? eventsIn(round).filter(staysLost).flatMap(regionsOf) : []
+        expect(round.filter(({ name }) => name === 'fail-over').flatMap(regionsOf), drill.name).toEqual(lost)
+        const before = round.slice(
+          0,
+          round.findIndex(({ name }) => name === 'fail-over'),
+        )
+        const killed = before.filter((step) => step.name === 'kill' && staysLost(step)).flatMap(regionsOf)
+        if (lost.length > 0) expect(killed, drill.name).toEqual(lost)
+      }
     }
   })
 
   it('plays every event alone, and beside another', () => {
-    const rounds = drills.flatMap(roundsOf).map((round) => round.filter(isEvent))
+    const rounds = drills.flatMap(roundsOf).map(eventsIn)
     const words = 'change-password cut evacuate kill migrate move-home pause promote restore-point stop transfer'.split(
       ' ',
     )

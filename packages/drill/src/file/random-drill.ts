@@ -3,10 +3,12 @@ import { seededRandom } from '../workload/seeded-random.ts'
 // Writes the file of a random drill. Events come in rounds of one or two, and the cluster must heal after each round. Only pairs
 // that the manual promises to survive are drawn, so a drill that fails has found a fault.
 
-/** An event takes up to six steps, and a drill has at most 100. */
+/** A drill has at most 100 steps. An event takes about three, and the longest takes nine. */
 export const EVENTS_MAX = 15
 /** Those of a new lab. A role such as `$follower` would be another region in the next run. */
 const REGIONS = ['us-east', 'eu-west', 'ap-southeast'] as const
+/** A person decides so long after a region is lost. By then it has no lease, and the global rows have left it. */
+const DECISION_AFTER = '15s'
 const PAIR_SHARE = 0.5
 /** The second event of a round begins up to this long after the first. */
 const OFFSET_MS_MAX = 2000
@@ -16,10 +18,12 @@ export interface RandomOrder {
   /** From 1 to `EVENTS_MAX`. */
   readonly events: number
   readonly synchronous: boolean
+  /** As in `range policy`. Without this and synchronous mode, the lab has the default policy, and the drill acts as the person. */
+  readonly maxLag?: string | undefined
 }
 
 /**
- * - `loss`: standbys take a region over. `outage`: they may do so.
+ * - `loss`: a region is lost until standbys have taken it over. `outage`: it comes back by itself, perhaps after a takeover.
  * - `crash`: a database is down for some seconds. `restart`: a process of Meridian is, and its region keeps its ranges.
  */
 type Kind = 'loss' | 'outage' | 'crash' | 'restart' | 'drain' | 'promotion' | 'transfer' | 'operation'
@@ -38,14 +42,18 @@ interface Dice {
   readonly other: string
   /** How long a short fault lasts. It is longer than a pause that a busy machine explains. */
   readonly for: string
+  /** How long a region is away if nobody fails it over. It is longer than its lease. */
+  readonly away: string
   /** A region that does not own the drill's range. */
   readonly target: string
 }
 
 const event = (kind: Kind, word: string, fields: DrawnEvent['fields'] = {}): DrawnEvent => ({ kind, word, fields })
 
+type Draw = (dice: Dice) => DrawnEvent
+
 /** Each is as likely as the others. */
-const EVENTS: readonly ((dice: Dice) => DrawnEvent)[] = [
+const EVENTS: readonly Draw[] = [
   ({ one, region }) => event('loss', one(['kill', 'kill', 'pause']), { region }),
   ({ one, region }) => event('loss', 'cut', { region, direction: one(['both', 'both', 'in', 'out']) }),
   (dice) => event('outage', 'cut', { region: dice.region, from: dice.other, for: dice.for }),
@@ -62,6 +70,12 @@ const EVENTS: readonly ((dice: Dice) => DrawnEvent)[] = [
   () => event('operation', 'migrate'),
   () => event('operation', 'change-password'),
   () => event('operation', 'restore-point'),
+]
+
+/** Under the default policy, a person may also wait for a lost region. Then no write may be lost. */
+const WAITED_OUT: readonly Draw[] = [
+  ({ one, region, away }) => event('outage', one(['kill', 'pause']), { region, for: away }),
+  ({ one, region, away }) => event('outage', 'cut', { region, direction: one(['both', 'in', 'out']), for: away }),
 ]
 
 /**
@@ -103,8 +117,17 @@ function stepOf({ word, fields }: DrawnEvent, more: DrawnEvent['fields'] = {}): 
   return `${word}: ${pairs.length === 0 ? '{}' : `{ ${pairs.join(', ')} }`}`
 }
 
+/** A region that still runs could write for its budget of five minutes. So the person switches it off first. */
+function failoverSteps({ word, fields: { region } }: DrawnEvent): string[] {
+  return [
+    `wait: ${DECISION_AFTER}`,
+    ...(word === 'kill' ? [] : [`kill: { region: ${region} }`]),
+    `fail-over: { region: ${region}, poweredOff: true, repeat: true }`,
+  ]
+}
+
 /** From the first event to the healed cluster. */
-function stepsOf(round: readonly DrawnEvent[], offsetMs: number): string[] {
+function stepsOf(round: readonly DrawnEvent[], offsetMs: number, isByHand: boolean): string[] {
   const has = (kind: Kind): boolean => round.some((each) => each.kind === kind)
   const begin = (each: DrawnEvent): string => {
     if (round.length === 1 || isFault(each) || each.kind === 'drain') return stepOf(each)
@@ -115,6 +138,7 @@ function stepsOf(round: readonly DrawnEvent[], offsetMs: number): string[] {
   const returns = round.flatMap(endangeredBy).map((region) => `return: ${region}`)
   return [
     ...ordered.flatMap((each, at) => [...(at > 0 ? [`wait: ${offsetMs}ms`] : []), begin(each)]),
+    ...round.flatMap((each) => (isByHand && each.kind === 'loss' ? failoverSteps(each) : [])),
     ...(has('loss') || has('drain') ? ['until: writes-again', 'heal: all'] : []),
     'until: healed',
     ...(returns.length > 0 ? [...returns, 'until: healed'] : []),
@@ -122,7 +146,8 @@ function stepsOf(round: readonly DrawnEvent[], offsetMs: number): string[] {
 }
 
 /** The text of a drill file. The same order always gives the same text. */
-export function randomDrill({ seed, events, synchronous }: RandomOrder): string {
+export function randomDrill({ seed, events, synchronous, maxLag }: RandomOrder): string {
+  const isByHand = !synchronous && maxLag === undefined
   const random = seededRandom(seed)
   const below = (limit: number): number => Math.floor(random() * limit)
   const one = <T>(choices: readonly T[]): T => choices[below(choices.length)] as T
@@ -131,7 +156,9 @@ export function randomDrill({ seed, events, synchronous }: RandomOrder): string 
   let owner: string = tested
   const draw = (): DrawnEvent => {
     const region = one(REGIONS)
-    return one(EVENTS)({ one, region, other: oneBut(region), for: `${6 + below(5)}s`, target: oneBut(owner) })
+    const times = { for: `${6 + below(5)}s`, away: `${12 + below(9)}s` }
+    const dice = { one, region, other: oneBut(region), ...times, target: oneBut(owner) }
+    return one(isByHand ? [...EVENTS, ...WAITED_OUT] : EVENTS)(dice)
   }
   const drawBeside = (first: DrawnEvent): DrawnEvent => {
     const second = draw()
@@ -146,20 +173,22 @@ export function randomDrill({ seed, events, synchronous }: RandomOrder): string 
     rounds.push(round)
     left -= round.length
   }
-  const mayLose = rounds.flat().some((each) => 'lose' in each.fields || (!synchronous && endangeredBy(each).length > 0))
+  const losesByItself = !isByHand && !synchronous && rounds.flat().some((each) => endangeredBy(each).length > 0)
+  const lossLimit = maxLag === 'any' ? '' : `, lostAge: ${maxLag}`
   return [
     `name: random-${seed}`,
     `description: Random events from the seed ${seed}. The cluster must heal after each round.`,
     `region: ${tested}`,
     `lab: { synchronous: ${synchronous} }`,
+    ...(isByHand ? [] : [`policy: { ${maxLag === undefined ? 'failover: auto' : `maxLag: ${maxLag}`} }`]),
     'workload: { kind: postgres, writes: all }',
-    '# Each of two events may pause writes for 15 s.',
-    `objectives: { recoveryTime: 30s, lostWrites: ${mayLose ? 'declared' : 0} }`,
+    `# Each of two events may pause writes for 15 s.${isByHand ? ' The person waits for up to 20 s.' : ''}`,
+    `objectives: { recoveryTime: ${isByHand ? 50 : 30}s, lostWrites: ${losesByItself ? `declared${lossLimit}` : 'accepted'} }`,
     'steps:',
     '  - until: healed',
     ...rounds.flatMap((round, at) => [
       `  # Round ${at + 1}`,
-      ...stepsOf(round, 100 * (1 + below(OFFSET_MS_MAX / 100))).map((step) => `  - ${step}`),
+      ...stepsOf(round, 100 * (1 + below(OFFSET_MS_MAX / 100)), isByHand).map((step) => `  - ${step}`),
     ]),
     '',
   ].join('\n')

@@ -93,7 +93,10 @@ function misplacedSteps(raw: unknown): Problem[] {
     if (from !== undefined && from === region) return problem('from names the other end of the link, not its region')
     if ((zone ?? node) !== undefined && ['leader', 'controller', 'voter', 'etcd', 'nats'].includes(String(process)))
       return problem(`zone and node cannot narrow down ${String(process)}: leave them out`)
-    const isAboutFault = step.name === 'heal' || (step.name === 'until' && /^(taken|new|writes-stop)/.test(step.with))
+    const isAboutFault =
+      step.name === 'heal' ||
+      step.name === 'fail-over' ||
+      (step.name === 'until' && /^(taken|new|writes-stop)/.test(step.with))
     return isAboutFault && !before.some(isFault) ? problem('put a fault before it, such as: - lose: {}') : []
   })
 }

@@ -1,5 +1,5 @@
 import { formatMs } from '@meridian/topology'
-import type { Step, StepName } from './drill-file.ts'
+import type { Drill, Step, StepName } from './drill-file.ts'
 
 const POSTGRES_FAULTS: readonly StepName[] = ['fill-slot', 'halt-migration']
 /** Each pauses the writes of many ranges, by design. */
@@ -19,7 +19,7 @@ const LAB_FAULTS: readonly StepName[] = [
 const FAULTS: readonly StepName[] = [...LAB_FAULTS, 'lose', 'silence', 'isolate', 'crash', 'evacuate', 'run']
 
 /** A step that ends by itself, and that the cluster may refuse. */
-export type OperationStep = Extract<Step, { name: 'transfer' | (typeof POSTGRES_OPERATIONS)[number] }>
+export type OperationStep = Extract<Step, { name: 'transfer' | 'fail-over' | (typeof POSTGRES_OPERATIONS)[number] }>
 
 export const isOperation = (step: Step): step is OperationStep => typeof step.with === 'object' && 'repeat' in step.with
 
@@ -39,7 +39,16 @@ export function isWhole(step: Step): boolean {
 
 /** Whether standbys may take over while they lag, on a deployment. */
 export const mayLoseWrites = (step: Step): boolean =>
-  step.name === 'run' || ((step.name === 'isolate' || step.name === 'crash') && isWhole(step))
+  step.name === 'run' ||
+  (step.name === 'fail-over' && step.with.poweredOff) ||
+  ((step.name === 'isolate' || step.name === 'crash') && isWhole(step))
+
+export const failsOverByHand = ({ steps }: Pick<Drill, 'steps'>): boolean =>
+  steps.some(({ name }) => name === 'fail-over')
+
+/** Whether the drill waits for a takeover that none of its steps orders. */
+export const awaitsAutomaticTakeover = (drill: Pick<Drill, 'steps'>): boolean =>
+  !failsOverByHand(drill) && drill.steps.some((step) => step.name === 'until' && step.with === 'taken-over')
 
 /**
  * A step on one line, such as `kill nats of eu-west`.
@@ -64,6 +73,8 @@ export function stepText(step: Step, named: (region: string) => string = (region
       const { region, lose } = step.with
       return `promote a standby in ${named(region)}${lose === undefined ? '' : `, and lose ${formatMs(lose)}`}`
     }
+    case 'fail-over':
+      return `fail ${named(step.with.region)} over by hand${step.with.poweredOff ? ', as powered off' : ''}`
     case 'move-home':
       return step.with.to === undefined ? 'move the home' : `move the home to ${named(step.with.to)}`
     case 'migrate':

@@ -82,7 +82,7 @@ export interface Objective {
   readonly name: MeasureName
   readonly unit: 'ms' | 'count'
   /** Null if the drill sets none. */
-  readonly limit: number | 'declared' | null
+  readonly limit: number | 'declared' | 'accepted' | null
   readonly measured: number | null
   /** The pause had not ended when the drill did. */
   readonly atLeast: boolean
@@ -115,6 +115,8 @@ export interface LostWriteResult {
   readonly ageMs: number
   /** The quarantine lists it. */
   readonly declared: boolean
+  /** A step has given it up on purpose: a failover by hand, or a promotion that lacks commits. */
+  readonly accepted: boolean
 }
 
 export interface FaultResult

@@ -78,6 +78,11 @@ function changedWithoutFault(timeline: DrillTimeline): boolean {
 function missText(objective: Objective, findings: Findings): string {
   const { limit, measured } = objectiveTexts(objective)
   const { name, unit } = objective
+  const unwanted = objective.limit === 'accepted' ? findings.lost?.filter(({ accepted }) => !accepted) : undefined
+  if (unwanted?.[0] !== undefined) {
+    const { key, range, atMs } = unwanted[0]
+    return `no step has accepted the loss of ${counted(unwanted.length, 'acknowledged write')}, such as ${key} for ${range} at ${timeText(atMs)}`
+  }
   const found =
     unit === 'ms'
       ? `the ${MEASURE_TITLES[name]} was ${measured}`

@@ -75,9 +75,32 @@ describe('the loss of a region', () => {
 
   test('lists the lost writes with their age', () => {
     expect(judged(losing('declared')).lost).toEqual([
-      { key: 'eu/us-4', client: 'us', range: 'eu', atMs: 4020, ageMs: 980, declared: true },
-      { key: 'eu/us-4.5', client: 'us', range: 'eu', atMs: 4520, ageMs: 480, declared: true },
+      { key: 'eu/us-4', client: 'us', range: 'eu', atMs: 4020, ageMs: 980, declared: true, accepted: false },
+      { key: 'eu/us-4.5', client: 'us', range: 'eu', atMs: 4520, ageMs: 480, declared: true, accepted: false },
     ])
+  })
+
+  describe('with lostWrites: accepted', () => {
+    /** The writes of 4 s and 4.5 s to eu are lost, and a step ends at `endS`. */
+    const after = (ranges: string[], sinceS: number, endS = 14, fate: 'declared' | 'lost' = 'declared') => {
+      const step = { fault: 'fail-over', proof: 'taken', accepted: { ranges, since: (1000 + sinceS) * 1e9 } }
+      const faults = [...(LOSS.faults ?? []), [endS - 1, endS, step] as const]
+      return judged(losing(fate, { objectives: { lostWrites: 'accepted' }, faults }))
+    }
+
+    test('passes if a step has given the lost writes up', () => expect(after(['eu'], 3).verdict).toBe('passed'))
+
+    test.each([
+      ['no step has accepted', judged(losing('declared', { objectives: { lostWrites: 'accepted' } })), 2],
+      ['is of another range', after(['ap'], 3), 2],
+      ['is older than the step has stated', after(['eu'], 4.3), 1],
+      ['came after the step', after(['eu'], 3, 4.2), 1],
+    ])('fails for a listed loss that %s', (_, { verdict, why }, count) => {
+      expect([verdict, why]).toEqual(['failed', expect.stringContaining(`accepted the loss of ${count} acknowledged`)])
+    })
+
+    test('fails for an accepted loss that is not listed', () =>
+      expect(after(['eu'], 3, 14, 'lost').verdict).toBe('failed'))
   })
 
   test('counts ages from the last write of a region that went on writing', () => {

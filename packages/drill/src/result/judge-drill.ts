@@ -149,14 +149,26 @@ function lostOf(timeline: DrillTimeline, lost: readonly LostWrite[]): readonly L
   // The writes are in the order of time, so the last of each cause stays.
   const newest = new Map(lost.map((write) => [causeOf(write), write.t]))
   return lost.map((write) => {
-    const { key, client, range, t, declared } = write
+    const { key, client, range, t, declared, lostIn = range } = write
+    // An acknowledgement may arrive after the step has ended, but the write was sent before.
+    const accepted = timeline.faults.some(
+      (step) => step.accepted?.ranges.includes(lostIn) === true && t >= step.accepted.since && write.t0 <= step.t,
+    )
     const moved = moveAfter(write)
     const before = timeline.faults.filter(({ t0 }) => t0 < (moved?.t ?? Infinity))
     // The fault that took its owner away, rather than one that only made the standby lag.
     const taking = moved ? before.findLast(({ whole, region }) => whole && region === moved.from) : faultAfter(write)
     const fault = promotionAt(write) ?? taking ?? before.at(-1)
     const end = Math.max(fault?.on ?? timeline.measured.from, newest.get(causeOf(write)) ?? t)
-    return { key, client, range, atMs: timeline.msAt(t), ageMs: timeline.msAt(end) - timeline.msAt(t), declared }
+    return {
+      key,
+      client,
+      range,
+      atMs: timeline.msAt(t),
+      ageMs: timeline.msAt(end) - timeline.msAt(t),
+      declared,
+      accepted,
+    }
   })
 }
 

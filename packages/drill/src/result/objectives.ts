@@ -23,6 +23,14 @@ export function objectivesOf(
     takeovers > 0 || timeline.faults.some(({ whole, region }) => whole && region === timeline.begun.region)
   const predicted = lostRegion ? eventsOf(timeline.history, 'drill.predicted')[0] : undefined
 
+  const tenants = tenantMeasures(outages)
+  const hasForbiddenLoss = (allowed: 'declared' | 'accepted'): boolean | undefined => {
+    if (allowed === 'declared') return lost?.some(({ declared }) => !declared)
+    // Without rows of its own, the workload cannot tell which step has lost a transaction.
+    if (probed) return (tenants.lost ?? 0) > 0 && timeline.faults.every(({ accepted }) => accepted === undefined)
+    return lost?.some(({ declared, accepted }) => !declared || !accepted)
+  }
+
   const row = (
     name: MeasureName,
     unit: Objective['unit'],
@@ -32,8 +40,7 @@ export function objectivesOf(
     atLeast = false,
   ): Objective => {
     const measured = value === null || timeline.ended === undefined ? null : Math.round(value)
-    const missed =
-      limit === 'declared' ? lost?.some(({ declared }) => !declared) : atLeast || (measured ?? 0) > (limit ?? 0)
+    const missed = typeof limit === 'string' ? hasForbiddenLoss(limit) : atLeast || (measured ?? 0) > (limit ?? 0)
     const status = limit === undefined ? 'none' : measured === null ? 'unknown' : missed === true ? 'missed' : 'met'
     return { name, unit, limit: limit ?? null, measured, atLeast, predicted: prediction, status }
   }
@@ -47,7 +54,6 @@ export function objectivesOf(
   const failback = worstOf(pairs.flat(), 'failback')
   const control = controlGaps(timeline)?.gaps
   const oldestMs = lost?.reduce((most, { ageMs }) => Math.max(most, ageMs), 0) ?? null
-  const tenants = tenantMeasures(outages)
   // Only the losses of outages are counted, and a promotion is no outage.
   const hasUncountedLoss = probed && steps.some((step) => step.name === 'promote' && step.with.lose !== undefined)
   const isHit = outages?.length !== 0

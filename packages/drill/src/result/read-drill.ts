@@ -46,7 +46,7 @@ const SHAPES: Partial<Record<EventKind, z.ZodType>> = {
       name: text,
       description: text,
       workload: z.object({ kind: text, rate: z.number() }),
-      objectives: z.object({ lostWrites: z.union([z.literal('declared'), z.number()]) }).catchall(limit),
+      objectives: z.object({ lostWrites: z.union([z.literal(['declared', 'accepted']), z.number()]) }).catchall(limit),
       steps: z.array(z.object({ name: z.enum(Object.keys(STEPS)) })).max(STEPS_MAX),
     }),
   }),
@@ -68,6 +68,7 @@ const SHAPES: Partial<Record<EventKind, z.ZodType>> = {
     note: text,
     lag: z.object({ writes: figure, ms: figure }).optional(),
     proof: text.optional(),
+    accepted: z.object({ ranges: texts, since: time }).optional(),
   }),
   'drill.seen': z.object({
     what: z.enum(['owner', 'leader', 'global-leader', 'region', 'operation', 'health']),

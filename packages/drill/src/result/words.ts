@@ -49,7 +49,13 @@ export function objectiveTexts(objective: Objective): Readonly<Record<'limit' | 
   const text = (value: number): string => (close ? `${countText(value)} ms` : valueText(value, unit))
   return {
     limit:
-      limit === null ? '' : limit === 'declared' ? 'all declared' : limit === 0 ? text(0) : `at most ${text(limit)}`,
+      limit === null
+        ? ''
+        : typeof limit === 'string'
+          ? `all ${limit}`
+          : limit === 0
+            ? text(0)
+            : `at most ${text(limit)}`,
     measured: measured === null ? 'not known' : `${atLeast ? 'more than ' : ''}${text(measured)}`,
     predicted: predicted === null ? '' : `${name === 'recoveryTime' ? 'at least ' : ''}${valueText(predicted, unit)}`,
   }

@@ -144,12 +144,19 @@ async function whyNotBack({ cluster, observer }: Stage, region: RegionId, signal
   }
 }
 
-/** Why a range of the region would not be taken over by a current copy now. A range without standbys never would. */
+/**
+ * Why a range of the region could not go to a current copy now. A range without standbys never could. After a failover by hand,
+ * the lost region counts as no standby until its `return`.
+ */
 async function whyUnprotected({ cluster, drill }: Stage, region: RegionId, signal: AbortSignal) {
-  const { ranges } = await whatIf(cluster, region, signal)
+  const [{ ranges }, regions] = await Promise.all([
+    whatIf(cluster, region, signal),
+    cluster.ask(signal, ({ operations }, call) => operations.regions(undefined, call)),
+  ])
+  const isDrained = (standby: string): boolean => regions.some((each) => each.region === standby && each.drained)
   const late = ranges.find(
     ({ range, target, trouble, synchronous, lagMs = range?.pool ? Infinity : 0 }) =>
-      range?.standbys.length !== 0 &&
+      range?.standbys.every(isDrained) !== true &&
       (target === '' || trouble !== undefined || lagMs > LAG_MS_MAX || (drill.lab.synchronous && synchronous !== true)),
   )
   return late && (late.trouble?.why ?? `a standby of ${region} has not caught up: ${late.why}`)

@@ -4,6 +4,7 @@ import { pollUntil } from '@meridian/loop'
 import type { Operation } from '@meridian/protocol'
 import { counted, isMeridianError, keyspaceName, MeridianError, operationId } from '@meridian/topology'
 import type { OperationId, RegionId } from '@meridian/topology'
+import { policyOf } from './policy.ts'
 import type { Stage } from './stage.ts'
 
 const CONCURRENCY = 4
@@ -93,13 +94,15 @@ async function orderBounds(stage: Stage, how: 'split' | 'merge', signal: AbortSi
 
 /** Commits the policy that a range of the workload has already, and records whether that worked. */
 export async function probeGlobalTier(stage: Stage, signal: AbortSignal): Promise<void> {
-  const { cluster, workload, recorder } = stage
+  const { cluster, workload, recorder, observer } = stage
   const { informant } = cluster
   const range = { keyspace: keyspaceName(workload.layout.keyspace), key: workload.keysOf(informant).key }
+  const present = observer.ranges.findLast(({ start }) => start <= range.key)
+  if (present === undefined) return
   const t0 = recorder.now()
   const ok = await cluster
     .at(informant)
-    .operations.setPolicy(newId(stage), range, { failover: 'auto' }, { timeoutMs: COMMIT_MS_MAX, signal })
+    .operations.setPolicy(newId(stage), range, policyOf(present), { timeoutMs: COMMIT_MS_MAX, signal })
     .then(
       () => true,
       () => false,

@@ -16,6 +16,7 @@ export interface FaultOrder {
 }
 
 interface OpenFault extends FaultOrder {
+  readonly t0: number
   end(): Promise<void>
 }
 
@@ -45,9 +46,9 @@ export class OpenFaults {
     return [...this.#open].some((each) => each.whole && each.region === region)
   }
 
-  /** Whether any fault is in force in the region now. */
-  isHit(region: string): boolean {
-    return [...this.#open].some((each) => each.region === region)
+  /** When the oldest fault began that is in force in the region now, ns. Undefined if none is. */
+  hitSince(region: string): number | undefined {
+    return [...this.#open].find((each) => each.region === region)?.t0
   }
 
   /** Whether a fault has taken the whole region away. Its clients need some time after the end. */
@@ -83,7 +84,7 @@ export class OpenFaults {
       }
     }
     let ended: Promise<void> | undefined
-    const open: OpenFault = { ...order, end: () => (ended ??= finish()) }
+    const open: OpenFault = { ...order, t0, end: () => (ended ??= finish()) }
     this.#open.add(open)
     void started.lapsed?.then((why) => ended ?? this.#onFailure(new Error(`${order.says} has ended early: ${why}`)))
     if (forMs === undefined) return

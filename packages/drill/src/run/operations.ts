@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import type { AcceptedLoss } from '@meridian/history'
 import { findPostgres } from '@meridian/postgres'
 import { counted, formatMs, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
@@ -7,6 +8,7 @@ import { stepText } from '../file/step-kinds.ts'
 import type { OperationStep } from '../file/step-kinds.ts'
 import { PATIENCE_MS } from '../wait-until.ts'
 import { TABLE } from '../workload/postgres/ledger.ts'
+import { lossOfFailover, lossOfPromotion } from './accepted-loss.ts'
 import { transfer } from './moves.ts'
 import { regionOf, roleOf } from './roles.ts'
 import { runCommand } from './run-command.ts'
@@ -18,6 +20,7 @@ const REPEAT_AFTER_MS = 2000
 interface Done extends Pick<StartedFault, 'hit' | 'proof'> {
   readonly region: RegionId
   readonly note?: string
+  readonly accepted?: AcceptedLoss
 }
 
 /**
@@ -67,8 +70,20 @@ async function tryOnce(stage: Stage, step: OperationStep, signal: AbortSignal): 
     case 'promote': {
       if (inLab === undefined) throw new Error('assertion: promote without a lab')
       const region = regionOf(stage, step.with.region)
-      const { hit, note, proof } = await inLab({ kind: 'promote', region, loseMs: step.with.lose ?? 0 }, 0, signal)
-      return { region, hit, note, ...(proof && { proof }) }
+      const { lose: loseMs = 0 } = step.with
+      const accepted = loseMs > 0 && lossOfPromotion(stage, region)
+      const { hit, note, proof } = await inLab({ kind: 'promote', region, loseMs }, 0, signal)
+      return { region, hit, note, ...(proof && { proof }), ...(accepted && { accepted }) }
+    }
+    case 'fail-over': {
+      const region = regionOf(stage, step.with.region)
+      const lossAt = lossOfFailover(stage, region)
+      const options = ['--yes', ...(step.with.poweredOff ? ['--powered-off'] : [])]
+      const { takes } = await run<{ takes: { lagMs?: number | null }[] }>('region', 'failover', region, ...options)
+      // The next step must not meet the takeover as it was before the command.
+      await stage.observer.lookAtOperations(signal).catch(() => {})
+      const proof = `a failover by hand took ${counted(takes.length, 'range')} from ${region}`
+      return { region, hit: [], proof, accepted: lossAt(takes.map(({ lagMs = null }) => lagMs)) }
     }
     case 'move-home': {
       const to = step.with.to === undefined ? nextHome(stage, home) : regionOf(stage, step.with.to)
@@ -116,5 +131,5 @@ async function tryOnce(stage: Stage, step: OperationStep, signal: AbortSignal): 
 function nextHome({ cluster, faults }: Stage, home: RegionId): RegionId {
   const at = cluster.regions.indexOf(home)
   const others = [...cluster.regions.slice(at + 1), ...cluster.regions.slice(0, at)]
-  return others.find((region) => !faults.isHit(region)) ?? others[0] ?? home
+  return others.find((region) => faults.hitSince(region) === undefined) ?? others[0] ?? home
 }

@@ -1,6 +1,7 @@
 import { regionId } from '@meridian/topology'
 import { expect, test } from 'vitest'
-import { lastingObstaclesTo } from './preflight.ts'
+import { parseDrill } from '../file/read-drill.ts'
+import { forbiddenTakeovers, lastingObstaclesTo } from './preflight.ts'
 
 const EU = regionId('eu')
 
@@ -19,4 +20,25 @@ function obstacles(leaseSeenMs: number): Promise<string[]> {
 test('a new lab gets time to settle before a drill is refused', async () => {
   expect(await obstacles(1500)).toEqual([])
   expect(await obstacles(Infinity)).toEqual(['eu, the region under test: it has no lease'])
+})
+
+const AUTOMATIC = 'steps: [{ lose: {} }, { until: taken-over }]'
+const STATED = `policy: { maxLag: 30s }\n${AUTOMATIC}`
+
+test.each([
+  ['your cluster, whatever the file states', STATED, false, 'manual', 'meridian range policy shop --max-lag 30s'],
+  ['a lab, if the file states no policy', AUTOMATIC, true, 'manual', 'Add policy: { maxLag: 30s }'],
+  ['a lab that gets the policy', STATED, true, 'manual', undefined],
+  ['a cluster that takes over by itself', AUTOMATIC, false, 'auto', undefined],
+  [
+    'a drill that fails over',
+    'steps: [{ lose: {} }, { fail-over: {} }, { until: taken-over }]',
+    false,
+    'manual',
+    undefined,
+  ],
+])('a wait for a takeover is checked against the policy: %s', (_, text, isLab, failover, remedy) => {
+  const { drill } = parseDrill(`name: mine\n${text}`, 'mine.yaml')
+  const ranges = [{ range: { keyspace: 'shop', failover } as never }]
+  expect(forbiddenTakeovers(drill, EU, { ranges }, isLab)).toEqual(remedy ? [expect.stringContaining(remedy)] : [])
 })

@@ -6,7 +6,15 @@ import { counted, EMPTY_KEY, isMeridianError, MeridianError } from '@meridian/to
 import type { RegionId } from '@meridian/topology'
 import { whyNoDrill } from '../faults/session.ts'
 import type { Drill } from '../file/drill-file.ts'
-import { isFault, isWhole, mayLoseWrites, needsLab, stepText } from '../file/step-kinds.ts'
+import {
+  awaitsAutomaticTakeover,
+  failsOverByHand,
+  isFault,
+  isWhole,
+  mayLoseWrites,
+  needsLab,
+  stepText,
+} from '../file/step-kinds.ts'
 import { findProxies, PROXIES_ADVICE } from '../workload/postgres/proxies.ts'
 import type { Cluster } from './cluster.ts'
 
@@ -100,6 +108,12 @@ export async function obstaclesTo(
   const { from } = drill.workload
   if (from !== 'all' && from.every((each) => lost.some((id) => id === (each === '$region' ? region : each))))
     obstacles.push('only clients outside a lost region can measure an outage: add one to workload.from')
+  for (const each of lost) {
+    const loss = await whatIf(cluster, each, signal)
+    obstacles.push(...forbiddenTakeovers(drill, each, loss, isLab))
+    if (!isOwnLab)
+      obstacles.push(...dangersOf(each, loss, failsOverByHand(drill), isLab || awaitsAutomaticTakeover(drill)))
+  }
   if (isOwnLab) return obstacles
   if (drill.workload.kind === 'postgres' && (await findProxies(context.options)).all.length === 0)
     obstacles.push(
@@ -108,7 +122,6 @@ export async function obstaclesTo(
   const running = await cluster.ask(signal, ({ operations }, call) => operations.list(false, call))
   for (const { kind, operation } of running)
     if (!['drill', 'delete-keyspace'].includes(kind)) obstacles.push(`${kind} ${operation} is running: wait for it`)
-  for (const each of lost) obstacles.push(...dangersOf(each, await whatIf(cluster, each, signal)))
   const evacuated = regionsHit({ steps: drill.steps.filter(({ name }) => name === 'evacuate') }, cluster, region)
   for (const each of evacuated) obstacles.push(...(await stayingIn(cluster, each, signal)))
   return obstacles
@@ -172,8 +185,40 @@ async function troublesOf(context: CommandContext, cluster: Cluster, region: Reg
 export const whatIf = (cluster: Cluster, region: RegionId, signal: AbortSignal): Promise<PredictRegionLossResponse> =>
   cluster.ask(signal, ({ operations }, call) => operations.predictLoss(region, call))
 
-function dangersOf(region: RegionId, { brake, ranges, votersLeft, votersNeeded }: PredictRegionLossResponse): string[] {
-  const stranded = ranges.filter(isOfUsers).filter(({ target, byHand }) => target === '' || byHand).length
+const isManual = ({ range }: Pick<RangeLoss, 'range'>): boolean => range?.failover === 'manual'
+
+/** A drill must not wait for a takeover that only a person can order. */
+export function forbiddenTakeovers(
+  drill: Drill,
+  region: RegionId,
+  { ranges }: { readonly ranges: readonly Pick<RangeLoss, 'range'>[] },
+  isLab: boolean,
+): string[] {
+  if (!awaitsAutomaticTakeover(drill) || (isLab && drill.policy !== undefined && drill.policy.failover !== 'manual'))
+    return []
+  const manual = ranges.filter(isOfUsers).filter(isManual)
+  if (manual.length === 0) return []
+  const remedy = isLab
+    ? 'Add policy: { maxLag: 30s } to its file, or a step fail-over'
+    : 'A drill does not change your policy. Run the drill fail-over-by-hand, or allow automatic takeovers: ' +
+      `meridian range policy ${manual[0]?.range?.keyspace} --max-lag 30s`
+  const fact = `only a person may take over ${counted(manual.length, 'range')} of ${region}`
+  return [`the drill waits for an automatic takeover, but ${fact}. ${remedy}`]
+}
+
+/**
+ * @param hasPerson the drill fails over by hand
+ * @param skipsManual a manual policy is no danger, or is reported elsewhere
+ */
+function dangersOf(
+  region: RegionId,
+  { brake, ranges, votersLeft, votersNeeded }: PredictRegionLossResponse,
+  hasPerson: boolean,
+  skipsManual: boolean,
+): string[] {
+  const stranded = ranges
+    .filter(isOfUsers)
+    .filter((each) => each.target === '' || (each.byHand && !hasPerson && !(skipsManual && isManual(each)))).length
   const troubled = ranges.filter(({ trouble }) => trouble !== undefined).length
   return [
     ...(brake === '' ? [] : [brake]),

@@ -30,6 +30,7 @@ import { OpenFaults } from './open-faults.ts'
 import { underCheck } from './own-check.ts'
 import { keepProbing, playDrill } from './play-drill.ts'
 import { stepFor } from './play-step.ts'
+import { statePolicy } from './policy.ts'
 import { postgresVersions } from './postgres-versions.ts'
 import { lastingObstaclesTo, predictionOf, regionsHit, regionUnderTest, whatIf } from './preflight.ts'
 import { Pulse } from './pulse.ts'
@@ -167,6 +168,9 @@ async function record(context: CommandContext, order: DrillOrder, begun: Begun):
   terminal.note(`starting the workload: ${spec.kind}, ${spec.rate} writes/s`)
   const places = [first, ...rest] as const
   await using workload = await openWorkload({ spec, id, places, from: [...new Set(clients)], seed, recorder, context })
+  const own = workload.layout.keyspace === id ? id : undefined
+  const scope = { own, isLab: order.inLab !== undefined, isOwnLab: stores !== undefined }
+  await using _policy = await statePolicy(context, cluster, drill, scope)
   const recordOutages = await watchOutages(context, cluster, recorder)
   const freezes = await underLoad(context, order, begun, recorder, workload)
   if (signal.aborted) return recorder.events

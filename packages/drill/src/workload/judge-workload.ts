@@ -17,6 +17,8 @@ export interface LostWrite extends TimedWrite {
   readonly key: string
   /** The quarantine lists it. */
   readonly declared: boolean
+  /** The range that has lost it, if that is not `range`: a mixed transaction can lose only its global half. */
+  readonly lostIn?: string
 }
 
 export interface JudgedWorkload {

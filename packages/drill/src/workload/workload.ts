@@ -35,6 +35,7 @@ export interface Workload extends AsyncDisposable {
   readonly broken: Promise<never>
   /** The tenant whose rows must stay in these regions. Only with every kind of write. */
   readonly restricted?: { readonly tenant: string; readonly regions: readonly RegionId[] } | undefined
+  readonly restrictedKey?: Key | undefined
   /** Gives the workload's role a new password, and logs its sessions in again. Only with every kind of write, in a lab. */
   readonly changePassword?: ((signal: AbortSignal) => Promise<void>) | undefined
   /** Stops, waits for unfinished writes, and records what is stored and what the quarantine lists. */

@@ -83,6 +83,14 @@ export interface DrillFaultEvent {
   readonly lag?: { readonly writes: number | null; readonly ms: number | null }
   /** An effect that the fault itself has seen. */
   readonly proof?: string
+  readonly accepted?: AcceptedLoss
+}
+
+/** The acknowledged writes that a step has given up on purpose: those from `since` to the end of the step. @internal */
+export interface AcceptedLoss {
+  /** As the writes of the workload name them. */
+  readonly ranges: readonly string[]
+  readonly since: number
 }
 
 /**

@@ -6,6 +6,7 @@ export type { Holding } from './authority-event.ts'
 export type {
   DrillBegunEvent,
   DrillEndedEvent,
+  AcceptedLoss,
   DrillFaultEvent,
   PredictedEvent,
   SeenEvent,

@@ -121,6 +121,7 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
       return { key, splitAt: keyOfBytes(Buffer.concat([keyBytes(key), Buffer.from('m')])) }
     },
     restricted: site?.restricted,
+    restrictedKey: site?.restricted && keyOfTenant(keyType, site.restricted.tenant),
     changePassword:
       changePassword &&
       (async (signal) => {

@@ -181,7 +181,7 @@ it('counts the lost writes of every kind for the objectives', () => {
     operation('insert', { id: 'b', at: 21, present: [] }),
   )
   expect(judgeWorkload(sampleWrites(lost)).lost).toMatchObject([
-    { key: 'a', declared: true },
+    { key: 'a', declared: true, lostIn: 'global rows' },
     { key: 'b', declared: false },
   ])
 })

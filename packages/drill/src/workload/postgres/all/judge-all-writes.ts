@@ -3,6 +3,7 @@ import type { JudgedClaim, Verdict } from '@meridian/history/checkers'
 import type { JudgedWorkload, LostWrite } from '../../judge-workload.ts'
 import { checkClaims, checkCopies, checkLocks, checkPrepared, checkResidency } from './database-checks.ts'
 import { checkErrors, checkHealed, checkSupported } from './error-checks.ts'
+import { RANGES } from './lanes.ts'
 import { checkNextRequests, checkRegisters, checkTotal } from './read-checks.ts'
 import { checkCounters, checkMixed, checkUnique, checkWrites } from './write-checks.ts'
 import type { WriteLedger } from './write-ledger.ts'
@@ -36,7 +37,9 @@ export function judgeAllWrites(ledger: WriteLedger): JudgedWorkload {
     const { id, region, range, status, t0, t } = write
     const fate = ledger.fateOf(write)
     if (status !== 'ok' || fate === 'present' || fate === 'unread') return []
-    return [{ key: id, client: region, range, status, t0, t, declared: fate === 'listed' }]
+    const half = write.operation === 'mixed' &&
+      ledger.stored('entries', range)?.has(id) === true && { lostIn: RANGES.global }
+    return [{ key: id, client: region, range, status, t0, t, declared: fate === 'listed', ...half }]
   })
   return {
     claims: judged.map(([claim, says, check]): JudgedClaim => ({
