@@ -145,9 +145,12 @@ export class OutageWorld implements AsyncDisposable {
    */
   async createRanges(owner: string, standby: string | undefined, ranges: number, shards: number): Promise<void> {
     const { signal, progress } = this.#options
-    const { control } = this.client(owner)
+    const { control, operations } = this.client(owner)
     const standbys: RegionId[] = standby === undefined ? [] : [regionId(standby)]
     await this.#once('create', (id) => control.createKeyspace(id, KEYSPACE, regionId(owner), standbys, { signal }))
+    await this.#once('policy', (id) =>
+      operations.setPolicy(id, { keyspace: KEYSPACE }, { maxLagMs: 'any' }, { signal }),
+    )
     const starts = Array.from({ length: ranges }, (_, i) => rangeStart(i))
     for (const some of chunks(starts.slice(1))) {
       await this.#once('split', (id) => control.split(id, KEYSPACE, some, [], { signal }))

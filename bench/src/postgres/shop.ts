@@ -12,7 +12,7 @@ import type { World, WorldDatabase, WorldPostgres } from '@meridian/lab'
 import { connect, findPostgres, keyOfTenant, parseAddress, tablesFile, value } from '@meridian/postgres'
 import type { Database, DatabaseAddress } from '@meridian/postgres'
 import { TenantServiceDefinition } from '@meridian/protocol'
-import { counted, keyspaceName, MeridianError, regionId } from '@meridian/topology'
+import { counted, EMPTY_KEY, keyspaceName, MeridianError, regionId } from '@meridian/topology'
 import type { Key, RegionId } from '@meridian/topology'
 import { OutageWorld } from '../outage/outage-world.ts'
 import type { OutageOptions } from '../outage/outage-world.ts'
@@ -93,6 +93,14 @@ export class Shop implements AsyncDisposable {
     try {
       const shop = new Shop(options, open.use(await OutageWorld.open({ ...options, postgres }, timing)), open)
       await options.openKeyspace(shop.cluster.world, postgres)
+      // The loss of a region is measured up to an automatic takeover.
+      const [{ operations }, id] = [shop.cluster.client(shop.owner.id), shop.cluster.operation('policy')]
+      await operations.setPolicy(
+        id,
+        { keyspace: SHOP, key: EMPTY_KEY },
+        { maxLagMs: 'any' },
+        { signal: options.signal },
+      )
       await shop.follows(shop.standby)
       await shop.until('the proxy', () => shop.session(SHOP).then(Boolean, () => false))
       return shop

@@ -44,7 +44,7 @@ export async function showCommand(context: Context, line: string, dull?: RegExp)
 }
 
 /**
- * Repeats a command that only reads until it succeeds, and prints that run.
+ * Repeats a command that is safe to repeat until it succeeds, and prints that run.
  *
  * @param linesMax the rest is only counted
  */

@@ -125,6 +125,7 @@ it('the help desk keeps its users and its writes through a move, a migration and
   expect(await lab.column('ap-southeast', 'select subject from desk_mail')).toEqual([])
   expect([...tickets.failures, ...groups.failures]).toEqual([])
 
+  await sh(typed('meridian range policy desk --max-lag 30s'))
   const lost = new Set<string | undefined>()
   for (const [region, tenant] of [
     ['eu-west', 1],

@@ -60,6 +60,8 @@ async function createRanges(context: DemoContext): Promise<Figures> {
   }
   await createKeyspace(context, (id) => control.createKeyspace(id, keyspace, regionOf(context, first), [], { signal }))
   operations += 1
+  // The act `loss` needs an automatic takeover, and reference nodes report no lag in time.
+  await once('policy', (id) => near.client.operations.setPolicy(id, { keyspace }, { maxLagMs: 'any' }, { signal }))
   for (const points of batches(plan.slice(1), PER_OPERATION_MAX)) {
     await once('split', (id) =>
       control.split(

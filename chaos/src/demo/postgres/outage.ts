@@ -22,12 +22,13 @@ const NAME = 'outage'
 export const outageAct: Act = {
   name: NAME,
   shows:
-    "Indonesia's region loses its network, and commits for a moment more. Then all its processes are killed (SIGKILL), PostgreSQL too. A standby takes over when the region's lease has ended. No person takes part.",
+    "Indonesia's region loses its network, and commits for a moment more. Then all its processes are killed (SIGKILL), PostgreSQL too. By default a person would decide, because a takeover loses those commits. Here the operator has accepted a loss of 30 s beforehand, so a standby takes over when the region's lease has ended.",
   needs: ['move', 'return'],
   play: async (context) => {
     const { world, keyspace, recorder, printer } = context
     const { country } = INDONESIA
     await standbysCopied(context)
+    await showAnswer(context, `range policy ${keyspace} --max-lag 30s`)
     const {
       owner: lost,
       standbys: [standby],
