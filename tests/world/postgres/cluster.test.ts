@@ -37,6 +37,9 @@ const KILLS = (Object.keys(STEPS) as (keyof typeof STEPS)[]).flatMap((step, at) 
 )
 const FEW = ['agent,source,freeze', 'proxy,target,open', 'server,target,begin', 'database,target,continue']
 
+/** With a budget of five minutes, as a new keyspace has it. */
+const DEFAULT_POLICY = 'range policy shop --failover manual'
+
 let cluster: PostgresCluster
 beforeAll(async () => {
   cluster = await startPostgresCluster()
@@ -48,6 +51,7 @@ beforeAll(async () => {
     await site.sql(`create function hold() returns trigger language plpgsql
       as 'begin perform pg_advisory_xact_lock_shared(tg_argv[0]::int); return new; end'; ${triggers.join('')}`)
   }
+  await cluster.command(DEFAULT_POLICY)
   await cluster.settled()
 })
 afterAll(() => cluster?.[Symbol.asyncDispose]())
@@ -85,10 +89,23 @@ function verify(exit = 0): Promise<string> {
   return cluster.command(`postgres verify ${urls.join(' ')} --timeout 60s`, [exit])
 }
 
+/** Acts as the person whom the default policy waits for. */
+async function failOverByHand(lost: ClusterSite, heir: ClusterSite): Promise<void> {
+  const ask = (line: string): Promise<string> => cluster.command(`${line} --region ${heir.id}`, [0, 6])
+  await cluster.until('status prints the command', async () =>
+    (await ask('status')).replaceAll(/\s+/g, ' ').includes(`meridian region failover ${lost.id}`),
+  )
+  expect(JSON.parse(await ask('range list shop --json')).ranges).toMatchObject([{ owner: lost.id }])
+  await cluster.until('the failover', () =>
+    cluster.command(`region failover ${lost.id} --powered-off --yes --region ${heir.id}`),
+  )
+}
+
 /** Kills all processes of the owner's region, waits for the takeover, and starts them again. */
-async function loseRegion(bank: Bank, lost: ClusterSite, heir: ClusterSite): Promise<void> {
+async function loseRegion(bank: Bank, lost: ClusterSite, heir: ClusterSite, isByHand = false): Promise<void> {
   const names = cluster.world.processes().flatMap(({ name, region }) => (region === lost.id ? [name] : []))
   await Promise.all(names.map((name) => cluster.kill(name)))
+  if (isByHand) await failOverByHand(lost, heir)
   await cluster.until('the standby owns the range', async () => {
     return (await heir.sql(`select from meridian.copy where document ->> 'state' = 'leading'`)).length > 0
   })
@@ -145,30 +162,39 @@ it('agents and proxies tell their health and their metrics', async () => {
   )
 })
 
-it('after the loss of a region, the list has exactly the acknowledged transactions that the new owner lacks', async () => {
-  await using bank = await openBank()
-  const [owner, standby] = await cluster.settled()
-  await cluster.command('range policy shop/ --failover auto')
-  // The stream stands still, so these writes reach no other region.
-  const [sender] = await cluster.until('the stream runs', async () => {
-    const senders = await owner.sql<{ pid: number }>('select pid from pg_stat_replication')
-    return senders.length === 1 && senders
-  })
-  process.kill(sender?.pid ?? expect.unreachable(), 'SIGSTOP')
-  for (const site of [owner, standby]) await bank.wrote(site)
-  await loseRegion(bank, owner, standby)
-  await cluster.command('range policy shop/ --failover manual')
+it.each([
+  ['by hand', DEFAULT_POLICY],
+  ['within a lag limit', 'range policy shop --max-lag 5m'],
+])(
+  'after a takeover %s, the list has exactly the acknowledged transactions that the new owner lacks',
+  async (_, policy) => {
+    const isByHand = policy === DEFAULT_POLICY
+    await using bank = await openBank()
+    const [owner, standby] = await cluster.settled()
+    await cluster.command(policy)
+    // The stream stands still, so these writes reach no other region.
+    const [sender] = await cluster.until('the stream runs', async () => {
+      const senders = await owner.sql<{ pid: number }>('select pid from pg_stat_replication')
+      return senders.length === 1 && senders
+    })
+    process.kill(sender?.pid ?? expect.unreachable(), 'SIGSTOP')
+    for (const site of [owner, standby]) await bank.wrote(site)
+    await loseRegion(bank, owner, standby, isByHand)
+    await cluster.command(DEFAULT_POLICY)
 
-  const missing = await bank.missing()
-  expect(missing.length).toBeGreaterThanOrEqual(8)
-  const lost = await lostIn(cluster)
-  // The kill may have come between a commit and its acknowledgement.
-  expect(ledgerIds(lost).filter((id) => !bank.unknown.has(id))).toEqual(missing)
-  const sql = await cluster.command(`quarantine list --shard ${lost[0]?.shardId} --limit 100000 --sql`)
-  const inserted = [...sql.matchAll(/^INSERT INTO "public"."ledger" .*'([\da-f-]{36})'/gm)].map(([, id]) => id ?? '')
-  expect(inserted.toSorted()).toEqual(ledgerIds(lost))
-  await cluster.command(`quarantine drop ${lost[0]?.shardId} --yes`)
-})
+    const missing = await bank.missing()
+    expect(missing.length).toBeGreaterThanOrEqual(8)
+    const lost = await lostIn(cluster)
+    // The kill may have come between a commit and its acknowledgement.
+    expect(ledgerIds(lost).filter((id) => !bank.unknown.has(id))).toEqual(missing)
+    const sql = await cluster.command(`quarantine list --shard ${lost[0]?.shardId} --limit 100000 --sql`)
+    const inserted = [...sql.matchAll(/^INSERT INTO "public"."ledger" .*'([\da-f-]{36})'/gm)].map(([, id]) => id ?? '')
+    expect(inserted.toSorted()).toEqual(ledgerIds(lost))
+    await cluster.command(`quarantine drop ${lost[0]?.shardId} --yes`)
+    // A region that was failed over by hand may own no range until then.
+    if (isByHand) await cluster.until('the return', () => cluster.command(`region return ${owner.id}`), MOVE_ABORTED)
+  },
+)
 
 it('a migration reaches every database, while applications write through the proxies', async () => {
   await using bank = await openBank()
@@ -261,7 +287,7 @@ describe.runIf(IS_WHOLE)('further', () => {
     await cluster.command('range policy shop/ --failover auto')
     await using bank = await openBank()
     await loseRegion(bank, owner, standby)
-    await cluster.command('range policy shop/ --failover manual')
+    await cluster.command(DEFAULT_POLICY)
     expect(await bank.missing()).toEqual([])
     for (const shard of new Set((await lostIn(cluster)).map(({ shardId }) => shardId)))
       await cluster.command(`quarantine drop ${shard} --yes`)
