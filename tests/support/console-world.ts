@@ -37,12 +37,13 @@ export async function startConsoleWorld(stack: AsyncDisposableStack, nodes: read
     },
     ownerOf: async (keyspace: string, of: string) =>
       (await send(`GET /v1/keyspaces/${keyspace}/ranges:lookup?key=${of}`)).range?.owner,
-    /** Open ranges with one replica in each region. @param ranges the owner and the standbys, by the first key */
+    /** Open ranges with one replica in each region, which standbys take over whatever they lack. @param ranges the owner and the standbys, by the first key */
     createKeyspace: async (keyspace: string, ranges: Readonly<Record<string, readonly string[]>>): Promise<void> => {
       const assignments = Object.entries(ranges).map(([start, [owner, ...standbys]]) => ({ start, owner, standbys }))
       const [{ owner, standbys } = {}, ...others] = assignments
       const [path, starts] = [`POST /v1/keyspaces/${keyspace}/ranges`, Object.keys(ranges)]
       await send('POST /v1/keyspaces', { keyspace, owner, standbys })
+      await send(`${path}:setPolicy`, { failover: 'auto', maxLagMs: 0 })
       if (others.length > 0) {
         await send(`${path}:split`, { at: starts.slice(1) })
         await send(`${path}:assign`, { assignments: others })

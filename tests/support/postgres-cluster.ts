@@ -57,7 +57,10 @@ interface Release {
 
 const THIS_RELEASE: Release = { startWorld, worldDefaults, main: MAIN }
 
-/** The keyspace `shop` is one range, owned by the first region and followed by the second. Only a person takes it over. */
+/**
+ * The keyspace `shop` is one range, owned by the first region and followed by the second. Only a person takes it over. It has no
+ * budget, so its writes end with the region's lease.
+ */
 export async function startPostgresCluster(release: Release = THIS_RELEASE): Promise<PostgresCluster> {
   await using stack = new AsyncDisposableStack()
   const defaults = release.worldDefaults(join(stack.use(await tempDir('postgres-cluster-')).path, 'world'))
@@ -92,7 +95,7 @@ export async function startPostgresCluster(release: Release = THIS_RELEASE): Pro
   for (const line of [
     ...world.regions.map(({ database }) => `access grant client:${database?.proxyId} router`),
     `keyspace create shop --pool shop --owner ${sites[0]?.id} --standbys ${sites[1]?.id} --operation create`,
-    'range policy shop/ --failover manual',
+    'range policy shop/ --failover manual --budget none',
     'range open shop/',
   ])
     await until(line, () => command(line), CLUSTER_STARTING)

@@ -104,7 +104,7 @@ export interface PostgresRegions extends AsyncDisposable {
   readonly bus: MemoryBus
   /** Runs a command against a region that is not cut off. Fails unless it exits with one of these. */
   readonly command: (line: string, exits?: readonly number[]) => Promise<string>
-  /** Creates and opens the keyspace `shop`, owned by `us`. Only a person takes it over. */
+  /** Creates and opens the keyspace `shop`, owned by `us`. Only a person takes it over, and it has no budget. */
   open(standbys?: readonly Name[]): Promise<void>
   readonly until: Until
   /** Until every shard is served, and so many standbys of each follow its present term. */
@@ -351,7 +351,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     async open(standbys = sites.slice(1).map(({ name }) => name)) {
       const create = `keyspace create shop --owner us --standbys ${standbys.join(',') || 'none'} --pool shop`
       await until('the keyspace is created', () => command(create), CLUSTER_STARTING)
-      await command('range policy shop/ --failover manual')
+      await command('range policy shop/ --failover manual --budget none')
       await command('range open shop/')
     },
     cutOff(name, isCut) {

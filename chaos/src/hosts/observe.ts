@@ -2,7 +2,8 @@ import { GLOBAL_TIER, valueMark } from '@meridian/history'
 import { prefixesOf, StoreWitness } from '@meridian/history/witness'
 import { silentLogger, systemClock } from '@meridian/loop'
 import { openEtcdStore } from '@meridian/store/etcd'
-import { keyOfText, regionId } from '@meridian/topology'
+import { keyOfText, operationId, regionId } from '@meridian/topology'
+import { untilKnown } from '@meridian/drill/wait-until'
 import { createRanges } from '@meridian/drill/workload/create-ranges'
 import { runRegionClient } from './region-client.ts'
 import type { RegionClient } from './region-client.ts'
@@ -37,7 +38,10 @@ async function openRanges({ options, client, keyspace, recorder, signal }: Regio
     return prefix === undefined ? [] : [{ prefix, owner, standbys: [standby] }]
   })
   await createRanges({ clock: systemClock, signal }, client.client, keyspace, ranges)
-  for (const prefix of options.prefixes) {
+  for (const [at, prefix] of options.prefixes.entries()) {
+    // Range by range, which the servers of the previous release understand too.
+    const [id, range] = [operationId(`${keyspace}-policy-${at}`), { keyspace, key: keyOfText(prefix) }]
+    await untilKnown(systemClock, signal, () => client.client.operations.setPolicy(id, range, { maxLagMs: 'any' }))
     const value = Buffer.from(`${prefix}/first`)
     const [written] = await client.write(keyspace, [{ key: keyOfText(`${prefix}/first`), value }])
     if (written?.status !== 'ok') throw new Error(`${prefix}/first was not written: ${written?.code ?? 'no outcome'}`)

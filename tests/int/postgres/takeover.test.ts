@@ -10,7 +10,7 @@ describe('a takeover', () => {
     await using regions = await startPostgresRegions({ servers })
     const { us, eu } = regions
     await regions.open()
-    await regions.command('range policy shop/ --failover auto')
+    await regions.command('range policy shop/ --max-lag any')
     await using bank = await startBank(regions, [1, 42])
     await regions.settled()
     await bank.wrote(us)

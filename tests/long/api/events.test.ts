@@ -81,6 +81,7 @@ it('curl resumes on another server when its region is lost, and a slow receiver 
   await expect.poll(() => first.id, PATIENCE).not.toBe('')
   await post('/v1/keyspaces', { keyspace: 'shop', owner: 'us-east' })
   await post('/v1/keyspaces/shop/ranges:assign', { assignments: [{ owner: 'eu-west', standbys: ['us-east'] }] })
+  await post('/v1/keyspaces/shop/ranges:setPolicy', { failover: 'auto', maxLagMs: 0 })
   await post('/v1/keyspaces/shop/ranges:open', { openings: [{}] })
   await expect.poll(() => first.events, PATIENCE).toMatchObject([{ type: 'owner.changed', data: { to: 'eu-west' } }])
   await expect.poll(() => api.curl('/v1/regions/eu-west:predictLoss'), PATIENCE).toMatchObject(copiedTo('us-east'))

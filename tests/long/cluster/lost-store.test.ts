@@ -43,6 +43,7 @@ beforeAll(async () => {
   const { control } = client
   // The other two regions are standbys of `a`. `m` and `t` have no standbys.
   await control.createKeyspace(operationId('keyspace'), K, regionId(EAST), [WEST, ASIA].map(regionId))
+  await client.operations.setPolicy(operationId('policy'), { keyspace: K }, { maxLagMs: 'any' })
   await control.split(operationId('split'), K, ['m', 't'].map(keyOfText))
   const assign = (start: string, owner: string) => ({ start: keyOfText(start), owner: regionId(owner), standbys: [] })
   await control.assign(operationId('assign'), K, [assign('m', EAST), assign('t', WEST)])

@@ -35,6 +35,7 @@ beforeAll(async () => {
   if (first === undefined || east === undefined || west === undefined || asia === undefined) throw new Error('no world')
   const { control } = first
   await control.createKeyspace(operationId('keyspace'), K, east, [west])
+  await first.operations.setPolicy(operationId('policy'), { keyspace: K }, { maxLagMs: 'any' })
   await control.split(operationId('split'), K, STARTS.slice(1))
   const owners = [east, west, asia]
   const assignments = STARTS.map((start, at) => ({

@@ -54,6 +54,7 @@ beforeAll(async () => {
   const next = () => operationId(`setup-${(operations += 1)}`)
   const west = regionId(WEST)
   await client.control.createKeyspace(next(), K, regionId(EAST), [west])
+  await client.operations.setPolicy(next(), { keyspace: K }, { maxLagMs: 'any' })
   await client.control.split(next(), K, ['d', 'h', 'p'].map(keyOfText))
   await client.control.assign(next(), K, [{ start: keyOfText('p'), owner: regionId(ASIA), standbys: [west] }])
   const open = (...starts: string[]) =>
@@ -236,7 +237,7 @@ describe('a range', () => {
   it('has a failover policy and standbys that can be changed', async () => {
     const manual = await told('range policy k/m --failover manual --budget 20s')
     expect(manual).toMatchObject({ range: { failover: 'manual', budgetMs: 20_000, owner: EAST } })
-    expect(await told('range policy k/m --failover auto')).toMatchObject({ range: { failover: 'auto', budgetMs: 0 } })
+    expect(await told('range policy k/m --max-lag any')).toMatchObject({ range: { failover: 'auto', budgetMs: 0 } })
     const followed = await told('range standbys k/m --set ap-southeast,eu-west')
     expect(followed.ranges).toMatchObject([{ owner: EAST, standbys: [ASIA, WEST] }])
     expect((await told('range standbys k/m --set eu-west')).ranges).toMatchObject([{ owner: EAST, standbys: [WEST] }])
@@ -576,8 +577,8 @@ describe('a region', () => {
       votersNeeded: 2,
     })
     // Otherwise, on a busy machine, others may take over the range first, because the region is silent.
-    await told('range policy k/z --failover manual')
-    expect((await told('region what-if ap-southeast', 6)).ranges).toMatchObject([{ ...taken, byHand: true }])
+    await told('range policy k/z --failover manual --budget none')
+    expect((await told('region what-if ap-southeast')).ranges).toMatchObject([{ ...taken, byHand: true }])
     // The write is not copied to the standby, so only this region will have it.
     await world.lab.links.cutPair(ASIA, WEST)
     await told('put k/z lost --region ap-southeast')

@@ -144,6 +144,7 @@ it('a restart of the only server of a region during writes keeps the term, becau
   const client = stack.use(new MeridianClient({ servers: [listen], bus }))
   await waitFor('three nodes', async () => (await client.control.status()).nodes.length === 3, PATIENCE)
   await client.control.createKeyspace(operationId('create'), K, EAST, OTHERS)
+  await client.operations.setPolicy(operationId('policy'), { keyspace: K }, { maxLagMs: 'any' })
   await client.control.open(operationId('open'), K, [{ start: keyOfText(''), shardBounds: [] }])
   const writer = stack.use(new SteadyWriter({ client, keyspace: K, key: keyOfText('a'), timeoutMs: 5000 }))
   const acknowledged = () => writer.written.filter(({ code }) => code === 'ok').length

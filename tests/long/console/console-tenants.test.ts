@@ -72,7 +72,7 @@ describeInChromium('the console of a cluster on PostgreSQL', () => {
     cluster = stack.use(await startPostgresCluster(release))
     ;[us, eu, ap] = cluster.sites
     const run = (line) => cluster.until(line, () => cluster.command(line), MOVE_ABORTED)
-    await run('range policy shop/ --failover auto')
+    await run('range policy shop/ --max-lag any')
     await run(`home move shop --to ${us.id}`)
     const admin = await us.connectAdmin()
     stack.defer(() => admin.end())

@@ -64,6 +64,7 @@ describe.skipIf(forbidden !== '')(`the manual's routine operations${forbidden}`,
     await done(second)
     await done(next('meridian join'))
     for (const [name, { tenant }] of Object.entries(REGIONS)) write(`${name}-first`, proxy(name), tenant)
+    await done({ on: 'us', line: 'meridian range policy shop --max-lag 30s' }, '')
     await done(next('meridian tenant move'), '')
     await healthy('us')
     const roundTrips = async () => (await done({ on: 'us', line: 'meridian rtt --json' }, '')).out

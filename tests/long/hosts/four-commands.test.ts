@@ -207,6 +207,9 @@ describe.skipIf(forbidden !== '')(`the manual's way in and out${forbidden}`, { t
   })
 
   it('without any process of Meridian, a person forces the database open, and the cluster comes back', async () => {
+    // By default, writes would go on for five minutes.
+    await done({ on: 'us', line: 'meridian range policy shop --failover manual --budget 20s' }, '')
+    await healthy('us')
     await Promise.all(MACHINES.map((name) => site.machine(name).powerOff()))
     await direct.refused('NO_REGION_LEASE')
     await done(next('meridian postgres force-open'), '')

@@ -90,6 +90,7 @@ describe.skipIf(forbidden !== '')(`lost machines${forbidden}`, { timeout: STEP_M
   it('the witness joins, and a tenant moves', async () => {
     await done('w', `${await invitation('--witness')} --region us-west --witness`)
     expect(enrolled()).toEqual(['eu-west/h1', 'us-east/h1', 'us-west'])
+    await done('us', 'range policy shop --max-lag 30s')
     await done('us', 'tenant move shop/42 --to eu-west')
     await serves('us')
   })

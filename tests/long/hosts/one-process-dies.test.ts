@@ -58,6 +58,8 @@ describe.skipIf(forbidden !== '')(`a machine of init${forbidden}`, { timeout: 40
     const [region, witness] = printed.match(/(?<=meridian join --token )\S+/g)
     await enroll('eu', `join --token ${region} --region eu-west --database ${url('eu')}`)
     await succeeded(meridian('w', `join --token ${witness} --region us-west --witness --yes`))
+    // Without the default budget, a process that is not replaced within a lease stops the writes.
+    await succeeded(meridian('us', 'range policy shop --max-lag 30s'))
     const { address, home } = site.machine('us')
     writers = Object.entries({
       direct: { host: 'db.us', port: 5432, ca: '/etc/ssl/db-ca.crt' },

@@ -221,7 +221,7 @@ describe('the home', () => {
     await regions.command('range standbys shop/ --set eu,ap')
     await regions.settled()
     await regions.command(`range standbys ${at(20)} --set eu`)
-    await regions.command(`range policy ${at(20)} --failover auto`)
+    await regions.command(`range policy ${at(20)} --max-lag any`)
     await regions.settled(1)
     await using watcher = watch(ap)
     regions.cutStreams('eu', true)

@@ -20,7 +20,7 @@ it('takes nothing from a region that has stopped as planned, and moves its range
   const world = await startReading(stack, servers, { database: 'stops' })
   const { regions } = world
   const { us, eu } = regions
-  await regions.command('range policy shop/ --failover auto')
+  await regions.command('range policy shop/ --max-lag any')
   await unnoticed(world, async () => {
     await us.stopAgent('planned')
     await regions.stopServer('us', 'planned')
@@ -74,7 +74,7 @@ it('gives no range with an endless lease to a former standby that has a complete
   const world = await startReading(stack, servers, { database: 'former' })
   const { regions } = world
   const { us, eu } = regions
-  await regions.command('range policy shop/ --failover auto')
+  await regions.command('range policy shop/ --max-lag any')
   // Its database stays as a backup has it.
   await eu.stopAgent()
   await regions.command('replication set shop --standbys none')

@@ -170,6 +170,7 @@ describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
   })
 
   it('a region that is scaled to zero is taken over, and lists its lost transactions when it returns', async () => {
+    await regions.until('us-east', 'meridian range policy shop --max-lag any')
     const [kept, lost] = [randomUUID(), randomUUID()]
     await regions.sql('eu-west', insert(42, kept))
     await waitFor('the standby', async () => (await entries('us-east', 42)).has(kept), { everyMs: 500 })

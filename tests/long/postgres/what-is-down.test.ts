@@ -222,7 +222,7 @@ it('all servers of a region and its agent, stopped: nothing', () =>
   unnoticed(async () => {
     await cluster.until(
       'takeovers are automatic',
-      () => cluster.command('range policy shop/ --failover auto'),
+      () => cluster.command('range policy shop/ --max-lag any'),
       RANGE_CHANGING,
     )
     await stop(named(SERVERS))

@@ -62,6 +62,7 @@ describe.skipIf(forbidden !== '')(`a drill on three installed hosts${forbidden}`
     cluster = opened.use(await installCluster(['admin', 'olga', 'dora', 'bob', 'shop']))
     const admin = (line: string) => cluster.must('admin', ...line.split(' '))
     await admin(`keyspace create shop --owner ${LOST} --standbys us-east,ap-southeast`)
+    await admin('range policy shop --max-lag any')
     const opens = async () => (await cluster.run('admin', 'range', 'open', 'shop/')).code === 0
     await waitFor('enough nodes to open the range', opens, { ...PATIENCE, everyMs: 1000 })
     await admin(`access role driller ${DRILLER}`)

@@ -58,7 +58,7 @@ it(
     // Otherwise the servers might move the leader on purpose.
     const leader = await until('the global leader', () => globalLeader(world))
     await cluster.command(`leader prefer ${leader}`)
-    await cluster.command('range policy shop/ --failover auto')
+    await cluster.command('range policy shop/ --max-lag any')
     await source.sql('insert into accounts select generate_series(1, $1::int), 1, 0', [2 * TENANTS])
     // The even tenants move. One writer's tenant stays between two of them, and the other's moves last.
     await using bank = await startBank({ until, sites: [source] }, [2 * TENANTS - 1, 2 * TENANTS])

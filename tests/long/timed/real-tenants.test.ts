@@ -90,7 +90,7 @@ it('tells who cannot write during a real outage, and afterwards who lost what', 
     copy.inTurn('tenant restrict notes/kept --to eu-west'),
     copy.inTurn('tenant move notes/alone --to eu-west --standbys none'),
   ])
-  await copy.inTurn('replication list')
+  await copy.inTurn('range policy notes --max-lag 30s', 'replication list')
   const note = (org: string) => copy.sql('eu-west', `notes/${org}`, `insert into public.notes (org) values ('${org}')`)
   await copy.lab('cut eu-west')
   // Its lease lasts some seconds more.

@@ -47,6 +47,7 @@ beforeAll(async () => {
   const create = 'keyspace create shop --owner us-east --standbys eu-west --pool shop'
   await waitFor('a keyspace in the pool', async () => (await run(create)).code === 0, PATIENCE)
   await said('keyspace create kv --owner us-east')
+  await said('range policy shop --max-lag any')
   await said('range open shop/')
   await said('range open kv/ --shards-at 1,2,3,4,5,6,7')
 })
