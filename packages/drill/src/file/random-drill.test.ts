@@ -68,9 +68,11 @@ describe('a random drill', () => {
         const losesCopies = endangering.length > 0 || events.some((step) => fieldOf(step, 'process') === 'postgres')
         expect(losesCopies && events.some(({ name }) => name === 'promote'), says).toBe(false)
         const needsHeal = events.some((step) => staysLost(step) || step.name === 'evacuate')
-        expect(round.at(-1)?.name === 'heal', says).toBe(needsHeal)
-        const returned = (rounds[at + 1] ?? []).flatMap((step) => (step.name === 'return' ? step.with : []))
-        expect(returned, says).toEqual(endangering.flatMap(regionsOf))
+        expect(round.findLast(({ name }) => name !== 'return')?.name === 'heal', says).toBe(needsHeal)
+        const next = rounds[at + 1] ?? []
+        const afterwards = [...round, ...(eventsIn(next).length === 0 ? next : [])]
+        const returned = afterwards.flatMap((step) => (step.name === 'return' ? step.with : []))
+        if (events.length > 0) expect(returned, says).toEqual(endangering.flatMap(regionsOf))
       }
     }
   })

@@ -3,7 +3,7 @@ import { seededRandom } from '../workload/seeded-random.ts'
 // Writes the file of a random drill. Events come in rounds of one or two, and the cluster must heal after each round. Only pairs
 // that the manual promises to survive are drawn, so a drill that fails has found a fault.
 
-/** A drill has at most 100 steps. An event takes about three, and the longest takes nine. */
+/** A drill has at most 100 steps. An event takes about three, and the longest takes eight. */
 export const EVENTS_MAX = 15
 /** Those of a new lab. A role such as `$follower` would be another region in the next run. */
 const REGIONS = ['us-east', 'eu-west', 'ap-southeast'] as const
@@ -140,8 +140,10 @@ function stepsOf(round: readonly DrawnEvent[], offsetMs: number, isByHand: boole
     ...ordered.flatMap((each, at) => [...(at > 0 ? [`wait: ${offsetMs}ms`] : []), begin(each)]),
     ...round.flatMap((each) => (isByHand && each.kind === 'loss' ? failoverSteps(each) : [])),
     ...(has('loss') || has('drain') ? ['until: writes-again', 'heal: all'] : []),
+    // A region that was failed over by hand has no lease before its return.
+    ...(returns.length === 0 || (isByHand && has('loss')) ? [] : ['until: healed']),
+    ...returns,
     'until: healed',
-    ...(returns.length > 0 ? [...returns, 'until: healed'] : []),
   ]
 }
 

@@ -128,12 +128,15 @@ export async function until(stage: Stage, condition: Condition, signal: AbortSig
 
 /** Why the region could not take its ranges back now. */
 async function whyNotBack({ cluster, observer }: Stage, region: RegionId, signal: AbortSignal) {
-  if (observer.last('region', region) !== 'live') return `${region} has no lease`
+  // After a failover by hand, only the return itself gives the region a lease again.
+  const isBarred = observer.last('region', region) === 'barred'
+  if (!isBarred && observer.last('region', region) !== 'live') return `${region} has no lease`
   try {
     const { nodes, controller } = await cluster.at(region).control.status(undefined, { timeoutMs: 3000, signal })
     if (controller === '') return `${region} has no controller`
     const down = nodes.find(({ status }) => status === 'down')
     if (down !== undefined) return `${down.nodeId} is down`
+    if (isBarred) return undefined
     const plan = await cluster.glance(signal, ({ operations }, call) =>
       operations.plan({ kind: 'return', region }, call),
     )
@@ -144,19 +147,12 @@ async function whyNotBack({ cluster, observer }: Stage, region: RegionId, signal
   }
 }
 
-/**
- * Why a range of the region could not go to a current copy now. A range without standbys never could. After a failover by hand,
- * the lost region counts as no standby until its `return`.
- */
+/** Why a range of the region would not be taken over by a current copy now. A range without standbys never would. */
 async function whyUnprotected({ cluster, drill }: Stage, region: RegionId, signal: AbortSignal) {
-  const [{ ranges }, regions] = await Promise.all([
-    whatIf(cluster, region, signal),
-    cluster.ask(signal, ({ operations }, call) => operations.regions(undefined, call)),
-  ])
-  const isDrained = (standby: string): boolean => regions.some((each) => each.region === standby && each.drained)
+  const { ranges } = await whatIf(cluster, region, signal)
   const late = ranges.find(
     ({ range, target, trouble, synchronous, lagMs = range?.pool ? Infinity : 0 }) =>
-      range?.standbys.every(isDrained) !== true &&
+      range?.standbys.length !== 0 &&
       (target === '' || trouble !== undefined || lagMs > LAG_MS_MAX || (drill.lab.synchronous && synchronous !== true)),
   )
   return late && (late.trouble?.why ?? `a standby of ${region} has not caught up: ${late.why}`)

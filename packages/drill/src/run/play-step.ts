@@ -6,6 +6,7 @@ import { fillSlots } from '../faults/lab-database.ts'
 import type { Step } from '../file/drill-file.ts'
 import { isOperation, isWhole, needsPostgres, stepText } from '../file/step-kinds.ts'
 import type { OperationStep } from '../file/step-kinds.ts'
+import { untilDone } from '../wait-until.ts'
 import { until } from './conditions.ts'
 import { changeBounds, moveRegion } from './moves.ts'
 import { playOperation } from './operations.ts'
@@ -34,7 +35,8 @@ export async function playStep(stage: Stage, step: Step, signal: AbortSignal): P
     case 'return': {
       const region = regionOf(stage, step.with)
       await faults.end((each) => each.fault === 'evacuate' && each.region === region)
-      await moveRegion(stage, 'return', region, signal)
+      if (observer.last('region', region) === 'barred') await returnBarred(stage, region, signal)
+      else await moveRegion(stage, 'return', region, signal)
       return
     }
     case 'split':
@@ -51,6 +53,15 @@ export async function playStep(stage: Stage, step: Step, signal: AbortSignal): P
       return faults.start({ fault: step.name, says, region, whole: isWhole(step), forMs }, begin)
     }
   }
+}
+
+/** After a failover by hand, the cluster cannot heal before the return. So the return may meet a start, or another operation. */
+async function returnBarred(stage: Stage, region: RegionId, signal: AbortSignal): Promise<void> {
+  const { clock, terminal } = stage.context
+  await until({ ...stage, regions: { ...stage.regions, $region: region } }, 'standby-again', signal)
+  await untilDone({ clock, signal, printer: terminal }, `the return of ${region}`, () =>
+    moveRegion(stage, 'return', region, signal),
+  )
 }
 
 /** Finds the targets first, so that the time of the fault is that of its start. */
