@@ -45,11 +45,17 @@ groups:
         annotations:
           summary: No region server tells Prometheus its state, so most other alerts cannot fire.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianunmonitored'
+      - alert: MeridianFailoverNeeded
+        expr: max by (owner) (meridian_ranges_awaiting_failover) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.owner }} is silent, and a person must decide. To see the cost and accept it: meridian region failover {{ $labels.owner }}'
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianfailoverneeded'
       - alert: MeridianRegionTaken
         expr: max by (outcome) (meridian_operations{kind="takeover"}) > 0
         labels: { severity: critical }
         annotations:
-          summary: A region fell silent within the last hour, and others took its ranges.
+          summary: A region fell silent within the last hour. Its ranges were taken over, or waited for it.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianregiontaken'
       - alert: MeridianTakeoversPaused
         expr: max(meridian_takeovers_paused) == 1

@@ -48,7 +48,7 @@ async function startCluster() {
   const { pass, answer } = waitsOf(sim)
   const { control } = clientIn(NEAR)
   await pass(5000)
-  await answer(control.createKeyspace(operationId('create'), KEYSPACE, NEAR, [FAR]))
+  await answer(control.createKeyspace(operationId('create'), KEYSPACE, NEAR, [FAR], { maxLagMs: 'any' }))
   await answer(control.open(operationId('open'), KEYSPACE, [{ start: EMPTY_KEY, shardBounds: [BOUND] }]))
   await pass(3000)
 

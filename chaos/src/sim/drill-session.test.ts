@@ -43,7 +43,9 @@ async function startCluster(seed: number) {
   const { pass, answer, eventually } = waitsOf(sim)
   const { control, operations, calls } = operator
   const create = async (keyspace: KeyspaceName): Promise<void> => {
-    await eventually(() => control.createKeyspace(operationId(`create-${keyspace}`), keyspace, C, [A]))
+    await eventually(() =>
+      control.createKeyspace(operationId(`create-${keyspace}`), keyspace, C, [A], { maxLagMs: 'any' }),
+    )
     const openings = [{ start: EMPTY_KEY, shardBounds: [] }]
     await eventually(() => control.open(operationId(`open-${keyspace}`), keyspace, openings))
     await eventually(async () => {

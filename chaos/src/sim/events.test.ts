@@ -54,7 +54,9 @@ async function start(release = RELEASE) {
   await pass(5000)
   for (const [at, { region }] of sim.plans.entries()) {
     const [keyspace, standby] = [keyspaceName(`k${at}`), nth(sim.plans, (at + 1) % 3).region]
-    await answer(() => control.createKeyspace(operationId(`create-${at}`), keyspace, region, [standby]))
+    await answer(() =>
+      control.createKeyspace(operationId(`create-${at}`), keyspace, region, [standby], { maxLagMs: 'any' }),
+    )
     await answer(() => control.open(operationId(`open-${at}`), keyspace, [{ start: EMPTY_KEY, shardBounds: [] }]))
   }
   await pass(8000)
@@ -242,7 +244,7 @@ test('at cluster version 5, events leave the global tier; their ids resume, and 
   const old = await list(0)
   expect(old.lastEventId).toMatch(/^\d+-\d+-\w+$/)
   expect(old.events.length).toBeGreaterThan(cluster.got.length)
-  expect(await answer(() => calls.of(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }))).toEqual({
+  expect(await answer(() => calls.of(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }))).toMatchObject({
     before: 4,
     after: RELEASE.format,
   })

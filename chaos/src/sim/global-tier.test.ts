@@ -276,7 +276,7 @@ test('a store of format 6 stays as it is until the upgrade is finalized, and the
     expect(await digests()).toEqual([])
   }
   expect(await list(`/erased/${keyspace}/${hex('gone-100')}`)).toHaveLength(1)
-  expect(await eventually(() => ask(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }, CALL))).toEqual({
+  expect(await eventually(() => ask(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }, CALL))).toMatchObject({
     before: 6,
     after: RELEASE.format,
   })

@@ -45,8 +45,8 @@ async function startCluster(seed: number) {
   const once = <T>(call: (id: ReturnType<typeof next>) => Promise<T>, id = next()) => eventually(() => call(id))
   const open = (keyspace: KeyspaceName, start = EMPTY_KEY) =>
     once((id) => control.open(id, keyspace, [{ start, shardBounds: [] }]))
-  await once((id) => control.createKeyspace(id, KEPT, B, [A]))
-  await once((id) => control.createKeyspace(id, DOOMED, A, [B]))
+  await once((id) => control.createKeyspace(id, KEPT, B, [A], { maxLagMs: 'any' }))
+  await once((id) => control.createKeyspace(id, DOOMED, A, [B], { maxLagMs: 'any' }))
   await once((id) => control.split(id, DOOMED, [M]))
   await once((id) => control.assign(id, DOOMED, [{ start: M, owner: C, standbys: [A] }]))
   await open(KEPT)

@@ -78,7 +78,7 @@ async function startCluster() {
   }
   const range = () => control.lookup(KEYSPACE, EMPTY_KEY, false)
 
-  await once((id) => control.createKeyspace(id, KEYSPACE, A, [C]))
+  await once((id) => control.createKeyspace(id, KEYSPACE, A, [C], { maxLagMs: 'any' }))
   await once((id) => control.split(id, KEYSPACE, [M]))
   await once((id) => control.assign(id, KEYSPACE, [{ start: M, owner: C, standbys: [] }]))
   await once((id) => control.open(id, KEYSPACE, [{ start: EMPTY_KEY, shardBounds: [] }]))

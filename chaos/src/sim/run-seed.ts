@@ -118,6 +118,8 @@ export interface SimOptions {
   readonly faults?: readonly FaultStep[]
   readonly mutant?: Mutant
   readonly trace?: (sim: SimCluster, processes: Processes) => void
+  /** Called when the cluster is up, and the faults begin. */
+  readonly onFaults?: (sim: SimCluster) => void
 }
 
 export interface SimRun {
@@ -295,6 +297,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
         if (!changer.hasActive) failures.push('the first rollout did not pass its gate')
       }
       nemesis.begin(faults)
+      options.onFaults?.(sim)
       void aftermath?.run(sim.random('aftermath').pick(profile.aftermaths ?? []))
       void rules?.run()
       processes.targetsFail = true

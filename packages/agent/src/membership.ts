@@ -37,6 +37,7 @@ import type {
   ZoneId,
 } from '@meridian/topology'
 import type { ClockGuardLoop } from '@meridian/hlc'
+import { BudgetGate } from './budget-gate.ts'
 import type { LeaseClock, RangeGeneration, RegionLeases } from './fence/lease-clock.ts'
 import type { NodeIdentity } from './node-identity.ts'
 import type { LagMeter } from './lag-meter.ts'
@@ -129,6 +130,7 @@ export class Membership {
   readonly #confirmSleep: InterruptibleSleep
   readonly #renewalSleep: InterruptibleSleep
   readonly #readLease = new ReadLease(() => this.#renewalSleep.interrupt())
+  readonly #budgets: BudgetGate
   #appliedRevision = 0n
   /** Of the assignments that this life has applied; 0 if it needs them all. */
   #digest = 0n
@@ -148,6 +150,7 @@ export class Membership {
     this.#options = options
     this.#confirmSleep = new InterruptibleSleep(options.clock)
     this.#renewalSleep = new InterruptibleSleep(options.clock)
+    this.#budgets = new BudgetGate(options.regionLeases, () => this.#renewalSleep.interrupt())
   }
 
   /** The clocks disagreed, and every lease was dropped. Renew them; only requests sent from now on count. */
@@ -293,6 +296,7 @@ export class Membership {
             `the region gave node epoch ${epoch}, which is not above the stored one, ${identity.nodeEpoch}`,
           )
         await this.#options.storeIdentity({ nodeEpoch: epoch, attempt: '' }, signal)
+        this.#budgets.registered(answer.budgetFloor)
         return epoch
       } catch (error) {
         signal.throwIfAborted()
@@ -359,6 +363,7 @@ export class Membership {
               forgoesLease,
               appliedRevision: this.#appliedRevision,
               ranges: question.ranges,
+              ...(this.#budgets.shortenedTo > 0n && { shortenedTo: this.#budgets.shortenedTo }),
               ...this.#heldSchemas(),
             }
             const { leaseMs, confirmation, reconnectSpreadMs } = await client.renewNode(request, {
@@ -496,12 +501,14 @@ export class Membership {
     return { ranges, isPartial: pairs.length < led.length }
   }
 
-  #takeConfirmation(sentMs: number, { isPartial }: Question, { remainingMs, confirmed }: ConfirmRangesResponse): void {
+  #takeConfirmation(sentMs: number, { isPartial }: Question, answer: ConfirmRangesResponse): void {
     if (sentMs < (this.#options.leasesFromMs?.() ?? -Infinity)) return
+    const { remainingMs, confirmed } = answer
+    const isAdmitted = this.#budgets.admits(sentMs, answer)
     const pairs = confirmed.map((pair) => ({
       rangeId: rangeId(pair.rangeId),
       generation: generation(pair.generation),
-      remainingMs: pair.remainingMs,
+      remainingMs: isAdmitted ? pair.remainingMs : 0,
     }))
     const { regionLeases } = this.#options
     regionLeases.confirmed(sentMs, remainingMs, pairs)

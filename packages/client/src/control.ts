@@ -64,7 +64,13 @@ export class Control {
     keyspace: KeyspaceName,
     owner: RegionId,
     standbys: readonly RegionId[],
-    { pool, residency, ...options }: CallOptions & InPool & Pick<Residency, 'residency'> = {},
+    /** `maxLagMs`: what an automatic takeover may lose. Without it, a person decides. */
+    {
+      pool,
+      residency,
+      maxLagMs,
+      ...options
+    }: CallOptions & InPool & Pick<Residency, 'residency'> & { readonly maxLagMs?: number | 'any' } = {},
   ) {
     // A server that knows no pools would create the keyspace in the default pool, for good. It would ignore a rule too.
     const upgrade = (pool ?? residency) && (await this.#calls.of(UpgradeServiceDefinition, options).getUpgrade({}))
@@ -81,6 +87,7 @@ export class Control {
         standbys: [...standbys],
         pool,
         residency: residency && { regions: [...residency] },
+        maxLagMs: maxLagMs === 'any' ? 0 : maxLagMs,
       }),
     )
   }

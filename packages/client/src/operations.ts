@@ -183,6 +183,7 @@ export class Operations {
    *
    * @param of without a key: all ranges of the keyspace, of which the first is returned
    * @param policy `maxLagMs` 0 removes the limit of a range, and leaves a manual one manual
+   * @returns with `heldMs` if takeovers still wait for an old budget of that length
    */
   async setPolicy(
     operation: OperationId,
@@ -193,7 +194,7 @@ export class Operations {
       readonly maxLagMs?: number | 'any' | undefined
     },
     options?: CallOptions,
-  ): Promise<RangeDescriptor> {
+  ): Promise<RangeDescriptor & { readonly heldMs?: number }> {
     const { maxLagMs, failover = maxLagMs ? 'auto' : '' } = policy
     const request = {
       operation,
@@ -204,7 +205,7 @@ export class Operations {
       maxLagMs: maxLagMs === 'any' ? 0 : maxLagMs,
       ...(of.key === undefined && { wholeKeyspace: true }),
     }
-    const { range, rangeCount } = await this.#calls.of(RegionServiceDefinition, options).setRangePolicy(request)
+    const { range, rangeCount, heldMs } = await this.#calls.of(RegionServiceDefinition, options).setRangePolicy(request)
     if (of.key === undefined && rangeCount === undefined)
       throw new MeridianError(
         'VERSION_MISMATCH',
@@ -215,7 +216,7 @@ export class Operations {
         'VERSION_MISMATCH',
         'The lag limit is not set: the server runs an older version. See meridian upgrade status',
       )
-    return fromWireRange(present(range, 'a policy'))
+    return { ...fromWireRange(present(range, 'a policy')), ...(heldMs !== undefined && { heldMs }) }
   }
 
   /** Settings that all processes share. */
@@ -245,8 +246,13 @@ export class Operations {
   }
 
   /** Raises the cluster version as far as every process allows. */
-  finalizeUpgrade(dryRun: boolean, options?: CallOptions): Promise<FinalizeUpgradeResponse> {
-    return this.#calls.of(UpgradeServiceDefinition, options).finalizeUpgrade({ dryRun })
+  finalizeUpgrade(
+    dryRun: boolean,
+    /** `maxLagMs`: the loss with which the automatic takeovers of 0.8.0 are kept. Without it, such ranges become manual. */
+    options?: CallOptions & { readonly maxLagMs?: number | 'any' | undefined },
+  ): Promise<FinalizeUpgradeResponse> {
+    const maxLagMs = options?.maxLagMs === 'any' ? 0 : options?.maxLagMs
+    return this.#calls.of(UpgradeServiceDefinition, options).finalizeUpgrade({ dryRun, maxLagMs })
   }
 
   /** @param order if `to` is undefined, the controller chooses */

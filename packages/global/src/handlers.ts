@@ -17,6 +17,7 @@ import type { MoratoriumParts } from './moratorium/handlers.ts'
 import { ownershipHandlers } from './ownership/handlers.ts'
 import type { OwnershipParts } from './ownership/handlers.ts'
 import { policyHandlers } from './ownership/policy-handlers.ts'
+import type { PolicyParts } from './ownership/policy-handlers.ts'
 import { confirmationHandlers } from './region-lease/handlers.ts'
 import type { ConfirmationParts } from './region-lease/handlers.ts'
 import { residencyHandlers } from './residency/handlers.ts'
@@ -50,6 +51,7 @@ export type GlobalParts = AccessParts &
   ResidencyParts &
   SettingsParts &
   EndlessParts &
+  PolicyParts &
   SynchronousParts &
   TakeoverParts &
   TransferParts &

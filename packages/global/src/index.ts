@@ -20,6 +20,10 @@ export type { DrillResult } from './drill/drill-records.ts'
 export { JobDriver } from './job/job-driver.ts'
 export { Jobs } from './job/jobs.ts'
 export { keyspaceDeletion } from './keyspace-deletion/delete-keyspace.ts'
+/** @internal */
+export { isHeld } from './region-lease/budget-hold.ts'
+/** @internal */
+export { rangesForPerson } from './journal/journal.ts'
 export { bootstrapGlobal } from './bootstrap.ts'
 export { globalHandlers } from './handlers.ts'
 export type { GlobalParts } from './handlers.ts'

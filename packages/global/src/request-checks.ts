@@ -1,6 +1,6 @@
-import { MeridianError, regionId } from '@meridian/topology'
+import { invalidField, lagLimitComplaint, MeridianError, regionId } from '@meridian/topology'
 import { REASON_CHARS_MAX } from '@meridian/protocol'
-import type { RegionId } from '@meridian/topology'
+import type { MaxLag, RegionId } from '@meridian/topology'
 import type { GlobalView } from './global-view.ts'
 
 /** Checks that the region is known. A range of an unknown region would have keys that no node serves. */
@@ -25,4 +25,11 @@ export function checkedReason(text: string): string {
     throw new MeridianError('REQUEST_TOO_LARGE', `a reason has at most ${REASON_CHARS_MAX} characters`)
   }
   return text
+}
+
+/** The loss that a request states. 0 stands for any. @throws MeridianError INVALID_ARGUMENT */
+export function askedMaxLag(maxLagMs: number | undefined): MaxLag | undefined {
+  const complaint = maxLagMs ? lagLimitComplaint(maxLagMs) : undefined
+  if (complaint !== undefined) throw invalidField('maxLagMs', complaint)
+  return maxLagMs === 0 ? 'any' : maxLagMs
 }

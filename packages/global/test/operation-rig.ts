@@ -178,7 +178,7 @@ export async function openOperationRig() {
     const watches = new Map(
       [...sights].map(([each, { record, stillMs }]) => {
         const sinceMs = nowMs - stillMs
-        return [each, { record, modRevision: 1n as Revision, sinceMs, movedMs: sinceMs }]
+        return [each, { record, modRevision: 1n as Revision, sinceMs, renewedMs: sinceMs, movedMs: sinceMs }]
       }),
     )
     const state = { ...initialTakeover(TAKEOVER_TIMING), watches }
@@ -187,6 +187,7 @@ export async function openOperationRig() {
       ranges: globalView.ranges.list(),
       drained: globalView.drained,
       removed: new Set(),
+      clusterVersion: globalView.clusterVersion,
       holds: globalView.budgetHolds,
       unreadableHolds: [],
       journal: globalView.journal,
@@ -198,6 +199,7 @@ export async function openOperationRig() {
   // Plans count the shards of a page and read nothing else of it.
   const page = { shards: [{ shardId: shardId(rangeId(1), 0) }] } as unknown as Page
   const parts: EvacuationParts & TakeoverParts & TransferParts & PolicyParts = {
+    clock,
     globalView,
     ownership,
     transfers,

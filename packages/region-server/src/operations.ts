@@ -101,6 +101,7 @@ export function composeOperations(sources: OperationSources): Operations {
     lagOf: standbyLags({
       globalView: view,
       nodesOf,
+      wallMs,
       freshness: (range) => loads.freshness(range),
       ownerPage: (range) => ownerPage(range, sources),
     }),
@@ -134,6 +135,7 @@ export function composeOperations(sources: OperationSources): Operations {
     ownership,
     address,
     timing: TAKEOVER_TIMING,
+    nodesOf,
     standbyFacts,
     refreshCopies: (ranges, signal) => loads.refresh(ranges, signal),
     askAboutSilence: silenceQuestions(sources, pool),
@@ -173,7 +175,7 @@ export function composeOperations(sources: OperationSources): Operations {
     isLost: (lost) =>
       authority.regions().some((each) => each.region === lost && !['renewing', 'late'].includes(each.provenVerdict)),
   })
-  const kinds = [keyspaceDeletion({ store, view, promised, clock })]
+  const kinds = [keyspaceDeletion({ store, view, promised, nodesOf, clock })]
   const jobs = new Jobs({ store, view, ownership, kinds, hlc, wallMs })
   const jobDriver = new JobDriver({ store, view, ownership, jobs, clock, log: log.child({ component: 'jobs' }) })
   const doubt = (target: RegionId): string | undefined => authority.doubtAbout(target)

@@ -46,6 +46,8 @@ export interface ServerFacts {
   readonly unreadable: number
   readonly failingDuties?: readonly FailingDuty[]
   readonly takeoversPaused?: boolean
+  /** For each region, its ranges that wait for a failover by hand. */
+  readonly forPerson?: readonly (readonly [region: string, ranges: number])[]
   /** Databases, of all regions. */
   readonly forcedOpen?: number
   readonly webhooks?: readonly Pick<Webhook, 'name' | 'pending' | 'lateMs' | 'state'>[]

@@ -127,6 +127,7 @@ export {
 export {
   budgetOf,
   DEFAULT_BUDGET_MS,
+  failoverAdvice,
   lagLimitComplaint,
   maxLagOf,
   parseMaxLag,

@@ -20,6 +20,7 @@ export function rangeSample(id: number, change: Partial<RangeDescriptor> = {}): 
     status: 'active',
     failover: 'auto',
     budgetMs: 0,
+    anyLag: true,
     operation: operationId('opened'),
     stamp: { wallMs: 1, counter: 0, origin: 'us' },
     ...change,

@@ -14,6 +14,8 @@ export interface Profile {
   readonly shardsPerRange: number
   /** Number of standby regions of each range. */
   readonly standbys: number
+  /** Ranges keep the default policy, so nothing is taken over by itself. Absent: any loss is accepted. */
+  readonly isManual?: boolean
   /** Whether the takeover moratorium is on; undefined: the seed decides. */
   readonly moratorium?: boolean
   /** Number of workers of the client of each region; each sends one request at a time. */

@@ -1,6 +1,6 @@
 import type { Timing } from '@meridian/deploy'
 import type { Jobs } from '@meridian/global'
-import { EMPTY_KEY, keyOfText, operationId, RANGES_PER_COMMIT_MAX, regionId } from '@meridian/topology'
+import { EMPTY_KEY, keyOfText, operationId, RANGES_PER_COMMIT_MAX, regionId, statedPolicy } from '@meridian/topology'
 import type { Key, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { Bends } from '../cluster/bends.ts'
 import { KEYSPACE as keyspace, PROFILES } from '../cluster/plan.ts'
@@ -37,7 +37,13 @@ export class TenantWorld {
     const hasNode = (region: RegionId): boolean => [...(this.server().nodesOf(region) ?? [])].length > 0
     await this.until('the start', () => this.#servers.size === 3 && [0, 1, 2].every((at) => hasNode(this.region(at))))
     await this.finish(
-      this.mutate({ kind: 'create-keyspace', keyspace, owner, standbys, placement: { pool: POOL, replicas: 1 } }),
+      this.mutate({
+        kind: 'create-keyspace',
+        keyspace,
+        owner,
+        standbys,
+        placement: { pool: POOL, replicas: 1, ...statedPolicy({ maxLag: 'any' }) },
+      }),
     )
     await this.finish(this.mutate({ kind: 'activate', keyspace, openings: [{ start: EMPTY_KEY, bounds }] }))
     await this.until('the opening', () => [0, ...followers].every((at) => (this.nodes[at]?.shards.size ?? 0) > 0))

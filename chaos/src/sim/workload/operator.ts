@@ -82,7 +82,8 @@ export class Operator {
     const [first] = regions
     if (first === undefined) throw new Error('assertion: a cluster without regions')
     const bounds = regions.map((_, at) => boundsOf(this.#profile, at))
-    await this.#until('create', () => control.createKeyspace(operationId('create'), KEYSPACE, first, []))
+    const policy = this.#profile.isManual === true ? {} : ({ maxLagMs: 'any' } as const)
+    await this.#until('create', () => control.createKeyspace(operationId('create'), KEYSPACE, first, [], policy))
     const starts = bounds.slice(1).map(({ start }) => start)
     if (starts.length > 0) await this.#until('split', () => control.split(operationId('split'), KEYSPACE, starts))
     const assignments = regions.map((owner, at) => ({
@@ -103,7 +104,7 @@ export class Operator {
     const create = operationId('create-meta')
     const at = this.#recorder.nowNs()
     await this.#until('create meta', async () => {
-      const { ranges, revision } = await control.createKeyspace(create, META, first, [])
+      const { ranges, revision } = await control.createKeyspace(create, META, first, [], policy)
       for (const range of ranges) this.#wrote(range, revision, at, create)
     })
     await this.#until('leaders', () => {

@@ -40,6 +40,11 @@ export class LeaseClock {
     return nowMs < this.#validUntilMs - guardMs
   }
 
+  /** Ends the lease at this time of the holder's clock, unless it ends earlier. */
+  shorten(untilMs: number): void {
+    this.#validUntilMs = Math.min(this.#validUntilMs, untilMs)
+  }
+
   /** Gives up the lease at once. */
   drop(): void {
     this.#validUntilMs = Number.NEGATIVE_INFINITY
@@ -90,6 +95,12 @@ export class RegionLeases {
   /** Gives up the lease of one pair at once. */
   revoke(pair: RangeGeneration): void {
     this.#clockOf(pair)?.drop()
+  }
+
+  /** Ends every lease at `untilMs` at the latest. @returns whether no copy of a longer one is left, such as in a database */
+  shorten(untilMs: number): Promise<boolean> {
+    for (const own of this.#byRange.values()) for (const { clock } of own) clock.shorten(untilMs)
+    return Promise.resolve(true)
   }
 
   drop(): void {

@@ -25,6 +25,9 @@ export interface Planned {
   readonly lagEntries: bigint
   readonly lagMs?: number | undefined
   readonly lagUnknown?: boolean | undefined
+  /** Only of a failover: see `PlannedTransfer`. */
+  readonly lossMs?: number | undefined
+  readonly writesForMs?: number | undefined
   readonly commitMs: number
   readonly writesPerS: number
 }

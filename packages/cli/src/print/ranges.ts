@@ -10,7 +10,9 @@ import {
   maxLagOf,
   rangeIsOpen,
   replicasOf,
+  samePolicy,
   spreadOf,
+  statedPolicy,
 } from '@meridian/topology'
 import type { Key, KeyspaceName, RangeDescriptor, RegionId, TakeoverPolicy } from '@meridian/topology'
 import { tableLines } from './table.ts'
@@ -104,8 +106,8 @@ const STATUS_TONES = { vacant: 'faint', active: 'good', moving: 'title', frozen:
 
 export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, lost?: LostRanges): string[] {
   if (ranges.length === 0) return ['no ranges']
-  // Usually all ranges have one policy. Then the column is left out, so that keys have more room.
-  const anyManual = ranges.some((range) => policyText(range) !== 'auto')
+  // Usually all ranges have the default policy. Then the column is left out, so that keys have more room.
+  const anyPolicy = ranges.some((range) => !samePolicy(range, statedPolicy({})))
   const anyPool = ranges.some(({ pool }) => pool !== undefined)
   const anySchema = ranges.some(({ minSchema }) => minSchema !== undefined)
   return tableLines(
@@ -118,7 +120,7 @@ export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, l
       { title: 'standbys', wrap: true },
       { title: 'gen', align: 'right' },
       { title: 'status' },
-      ...(anyManual ? [{ title: 'failover' }] : []),
+      ...(anyPolicy ? [{ title: 'failover' }] : []),
       ...(anyPool ? [{ title: 'pool' }] : []),
       ...(anySchema ? [{ title: 'min schema' }] : []),
     ],
@@ -133,7 +135,7 @@ export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, l
       lost?.has(range.rangeId) === true
         ? { text: 'lost', tone: 'bad' }
         : { text: range.status, tone: STATUS_TONES[range.status] },
-      ...(anyManual ? [policyText(range)] : []),
+      ...(anyPolicy ? [policyText(range)] : []),
       ...(anyPool ? [range.pool ?? '-'] : []),
       ...(anySchema ? [String(range.minSchema?.version ?? '-')] : []),
     ]),

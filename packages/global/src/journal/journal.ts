@@ -86,6 +86,7 @@ export interface TransferEntry {
  * - `done`: all ranges that may be taken were taken.
  * - `stopped`: the region came back first and keeps the ranges that were not taken.
  * - `braked`: the region is overdue but nothing is taken, because a takeover would do more harm, or takeovers are paused.
+ *   Or a range stays because its takeover may lose writes, which only a person can accept.
  */
 export const TAKEOVER_PHASES = ['taking', 'done', 'stopped', 'braked'] as const
 export type TakeoverPhase = (typeof TAKEOVER_PHASES)[number]
@@ -119,6 +120,8 @@ export interface TakeoverEntry {
   readonly note: string
   /** Which region gets which ranges, which ranges stay, and why; for people. Absent until ranges are taken. */
   readonly plan?: string
+  /** While braked: so many ranges wait for `meridian region failover`. */
+  readonly forPerson?: number
 }
 
 export type JournalEntry = TransferEntry | TakeoverEntry
@@ -132,6 +135,16 @@ export function hasEnded(entry: JournalEntry): boolean {
 
 export const takeoverOperation = (region: RegionId, term: bigint): OperationId =>
   operationId(`takeover:${region}:${term}`)
+
+/** How many ranges of a silent region wait for a person. */
+export function rangesForPerson(
+  journal: ReadonlyMap<OperationId, JournalEntry>,
+  region: RegionId,
+  { status, term }: { readonly status: string; readonly term: bigint },
+): number {
+  const entry = status === 'silent' ? journal.get(takeoverOperation(region, term)) : undefined
+  return (entry?.kind === 'takeover' && entry.forPerson) || 0
+}
 
 export const TAKEOVER_PREFIX = `${JOURNAL_PREFIX}takeover:`
 export const takeoverKey = (region: RegionId, term: bigint): string => journalKey(takeoverOperation(region, term))
@@ -173,6 +186,7 @@ const takeovers = new RecordCodec<TakeoverEntry>('takeover', {
   phase: oneOf(TAKEOVER_PHASES),
   note: text(),
   plan: optional(text()),
+  forPerson: optional(integer()),
 })
 
 export function encodeJournal(entry: JournalEntry): Uint8Array {

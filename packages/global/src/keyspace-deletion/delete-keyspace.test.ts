@@ -51,7 +51,7 @@ async function startServer(cluster: MemoryCluster) {
     const at = Array.from({ length: 40 }, (_, place) => keyOfText(`${letter}${place}`))
     await mutate({ kind: 'split', keyspace: CITIES, at })
   }
-  await mutate({ kind: 'activate', keyspace: CITIES, openings: [{ start: EMPTY_KEY, bounds: [] }] })
+  await mutate({ kind: 'activate', keyspace: CITIES, openings: [{ start: keyOfText('a1'), bounds: [] }] })
   await mutate({ kind: 'set-policy', keyspace: CITIES, start: keyOfText('a1'), failover: 'manual', budgetMs: 100_000 })
 
   const events: string[] = []

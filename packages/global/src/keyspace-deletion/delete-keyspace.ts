@@ -1,6 +1,7 @@
 import type { Clock } from '@meridian/loop'
 import type { Operation, Store } from '@meridian/store'
 import {
+  budgetOf,
   counted,
   decodeRange,
   deletedKey,
@@ -12,6 +13,7 @@ import {
   keyspacePrefix,
   MeridianError,
   openingKey,
+  rangeIsOpen,
   schemaSubject,
   subjectKey,
   UnreadableRecords,
@@ -21,7 +23,9 @@ import type { DeletedKeyspace, KeyspaceName, OperationId, RangeDescriptor, Regio
 import type { GlobalView } from '../global-view.ts'
 import type { JobKind, JobRun, JobStep } from '../job/job-kind.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
+import { haveShortened } from '../region-lease/budget-hold.ts'
 import { decodeRegionLease, REGION_LEASE_PREFIX } from '../region-lease/region-lease.ts'
+import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 
 export const DELETE_KEYSPACE = 'delete-keyspace'
 
@@ -35,6 +39,7 @@ export interface DeletionOptions {
   readonly view: GlobalView
   /** Why `region` may still serve without a lease, by a promise of this region. Undefined: it may not. */
   readonly promised: (region: RegionId, signal: AbortSignal) => Promise<string | undefined>
+  readonly nodesOf?: NodesOf
   readonly clock: Clock
 }
 
@@ -42,10 +47,14 @@ type View = Pick<GlobalView, 'ranges' | 'deleted' | 'budgetHolds' | 'record' | '
 
 /** The tombstone that covers these ranges too. */
 function covering(tombstone: DeletedKeyspace, ranges: readonly RangeDescriptor[]): DeletedKeyspace {
+  const budgeted = ranges.filter((range) => rangeIsOpen(range) && budgetOf(range) > 0)
+  const owners = [...new Set([...(tombstone.owners ?? []), ...budgeted.map(({ owner }) => owner)])]
+  const pool = ranges[0]?.pool
   return {
     ...tombstone,
+    ...(budgeted.length > 0 && { owners, ...(pool !== undefined && { pool }) }),
     generation: ranges.reduce((most, each) => (each.generation > most ? each.generation : most), tombstone.generation),
-    budgetMs: ranges.reduce((most, each) => Math.max(most, each.budgetMs), tombstone.budgetMs),
+    budgetMs: budgeted.reduce((most, each) => Math.max(most, budgetOf(each)), tombstone.budgetMs),
   }
 }
 
@@ -99,7 +108,7 @@ export function keyspaceDeletion(options: DeletionOptions): JobKind {
       if (stored?.operation !== job.record.operation)
         return job.commit({ phase: 'failed', note: `${deletedKey(keyspace)} is missing, or of another deletion` })
       const tombstone = await removeRanges(options, job, keyspace, stored)
-      await outlastLeaders(options, job, fenceMs(view, keyspace, tombstone))
+      await outlastLeaders(options, job, keyspace, tombstone)
       // Only now: a policy that had not seen the tombstone may have written it after the first step.
       const forget: Operation = { kind: 'delete', key: followedKey(keyspace) }
       await job.commit({ phase: 'done', ...written(view, keyspace, { ...tombstone, finished: true }, [forget]) })
@@ -132,15 +141,23 @@ async function removeRanges(
 }
 
 async function outlastLeaders(
-  { view, promised, clock }: DeletionOptions,
+  { view, promised, nodesOf, clock }: DeletionOptions,
   { commit, signal }: JobRun,
-  waitMs: number,
+  keyspace: KeyspaceName,
+  tombstone: DeletedKeyspace,
 ): Promise<void> {
+  const waitMs = fenceMs(view, keyspace, tombstone)
   await commit({
     phase: 'fence',
-    note: `waits ${formatMs(waitMs)}, until a region that is cut off has stopped serving it`,
+    note: `waits up to ${formatMs(waitMs)}, until a region that is cut off has stopped serving it`,
   })
-  await clock.sleep(waitMs, signal)
+  const endMs = clock.nowMs() + waitMs
+  await clock.sleep(fenceMs(view, keyspace, { ...tombstone, budgetMs: 0 }), signal)
+  // The rest of the budget matters only for a node that has not heard of the deletion.
+  const isShortened = (owner: RegionId): boolean =>
+    haveShortened(nodesOf?.(owner), tombstone, view.record(deletedKey(keyspace))?.modRevision)
+  while (clock.nowMs() < endMs && tombstone.owners?.every(isShortened) !== true)
+    await clock.sleep(Math.min(LOOK_EVERY_MS, endMs - clock.nowMs()), signal)
   // A moratorium needs the promise of every region without a gap. So one moment without ours ends it for good.
   for (const region of view.regions.keys())
     while ((await promised(region, signal)) !== undefined) await clock.sleep(LOOK_EVERY_MS, signal)

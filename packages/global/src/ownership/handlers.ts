@@ -3,6 +3,7 @@ import type { ExpectedGeneration as WireExpected, OwnershipServiceDefinition, Wi
 import type { Call, HandlersOf } from '@meridian/rpc'
 import type { Store, StoreRecord } from '@meridian/store'
 import {
+  budgetOf,
   checkClusterVersion,
   generation,
   isLostRange,
@@ -16,13 +17,14 @@ import {
   operationId,
   OWNERSHIP_BATCH_MAX,
   poolName,
-  POOLS_VERSION,
   poolNamedLike,
+  POOLS_VERSION,
   poolText,
   rangeKey,
   regionLeaseKey,
   regionStoreKey,
   replicasOf,
+  statedPolicy,
   waitMsOf,
   zoneId,
 } from '@meridian/topology'
@@ -39,7 +41,7 @@ import type {
 } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { decodeRegionLease } from '../region-lease/region-lease.ts'
-import { bounded, knownRegion } from '../request-checks.ts'
+import { askedMaxLag, bounded, knownRegion } from '../request-checks.ts'
 import { checkedRule } from '../residency/handlers.ts'
 import { keepOpening } from './openings.ts'
 import type { Company, OwnershipService } from './ownership-service.ts'
@@ -95,10 +97,14 @@ export function ownershipHandlers(
       const rule = request.residency && {
         keyspaceResidency: checkedRule(parts(), request.residency.regions, 'residency.regions'),
       }
+      const maxLag = askedMaxLag(request.maxLagMs)
+      const policy = maxLag === undefined ? undefined : statedPolicy({ maxLag })
       const named = request.pool ?? poolNamedLike(command.keyspace, nodesOf?.(owner) ?? [])
+      if (policy?.maxLagMs !== undefined)
+        checkRangeCan(nodesOf, { ...command, ...(named !== undefined && { pool: poolName(named) }) }, 'lag', 'maxLagMs')
       if (named === undefined) {
         checkPoolIn(nodesOf, {}, [owner, ...standbys])
-        return create({ ...command, ...(rule && { placement: rule }) })
+        return create({ ...command, ...((rule ?? policy) && { placement: { ...rule, ...policy } }) })
       }
       const pool = poolName(named)
       checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for pools')
@@ -107,6 +113,7 @@ export function ownershipHandlers(
       const placed = { ...command, pool }
       const placement = {
         ...rule,
+        ...policy,
         pool,
         ...(!rangeCan(nodesOf, placed, 'replicas') && { replicas: 1 }),
         ...(rangeCan(nodesOf, placed, 'integer-keys') && { integerKeys: true }),
@@ -327,7 +334,7 @@ function placesUpTo(ranges: readonly RangeDescriptor[], keyspace: KeyspaceName, 
  * @throws MeridianError RANGE_BUSY when the range is not lost, or may still be written
  */
 function checkLost({ region, globalView, regionView, wallMs }: OwnershipParts, range: RangeDescriptor): Company {
-  const { owner, rangeId, failover, budgetMs, pool } = range
+  const { owner, rangeId, pool } = range
   const lease = globalView.record(regionLeaseKey(owner))
   const { leaseMs, bar } = lease === undefined ? { leaseMs: 0 } : decodeRegionLease(lease.value)
   // An operator attests that nothing of the region runs, and no other region has the data.
@@ -350,7 +357,8 @@ function checkLost({ region, globalView, regionView, wallMs }: OwnershipParts, r
     )
   }
   // Nodes that were cut off when the store was lost may still lead until their last confirmation ends.
-  const longestMs = failover === 'manual' ? Math.max(budgetMs, leaseMs) : leaseMs
+  // A database is the only writer of its pool, and it is back or off. So its budget needs no wait.
+  const longestMs = Math.max(pool === undefined ? budgetOf(range) : 0, leaseMs)
   const leftMs = record.sinceWallMs + waitMsOf(longestMs) - wallMs()
   if (leftMs > 0) {
     throw new MeridianError(

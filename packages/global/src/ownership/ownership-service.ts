@@ -209,7 +209,14 @@ export class OwnershipService {
         command,
         (nextRangeId) =>
           objectionOf(company) ??
-          decideOwnership(view.ranges, command, { operation, stamp, deleted, nextRangeId, shardsOf }),
+          decideOwnership(view.ranges, command, {
+            operation,
+            stamp,
+            deleted,
+            nextRangeId,
+            shardsOf,
+            clusterVersion: view.clusterVersion,
+          }),
       )
       const heirs = decided.ok ? heirsOf(command, decided) : []
       const unfinished = command.kind === 'begin-transfer' && unfinishedObstacle(view.subjects, command.keyspace)

@@ -7,7 +7,7 @@ import type { OwnershipOutcome, OwnershipService } from './ownership-service.ts'
 
 export interface PreviewParts {
   readonly ownership: Pick<OwnershipService, 'mutate' | 'catchUp'>
-  readonly globalView: Pick<GlobalView, 'ranges' | 'deleted' | 'record' | 'revision'>
+  readonly globalView: Pick<GlobalView, 'ranges' | 'deleted' | 'record' | 'revision' | 'clusterVersion'>
 }
 
 /**
@@ -30,6 +30,7 @@ export async function mutateOrPreview(
   const decision = decideOwnership(view.ranges, command, {
     operation: operationId('dry-run'),
     stamp: ZERO_TIMESTAMP,
+    clusterVersion: view.clusterVersion,
     // The answer shows no shards.
     shardsOf: () => [],
     deleted: view.deleted.get(command.keyspace),

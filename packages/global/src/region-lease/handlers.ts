@@ -19,8 +19,9 @@ export function confirmationHandlers(
         rangeId: rangeId(pair.rangeId),
         generation: generation(pair.generation),
       }))
-      const { remainingMs, confirmed } = parts().agent.confirm(asked)
+      const { remainingMs, confirmed, ...revisions } = parts().agent.confirm(asked)
       return Promise.resolve({
+        ...revisions,
         remainingMs: Math.floor(remainingMs),
         confirmed: confirmed.map((pair) => ({
           ...pair,

@@ -2,11 +2,13 @@ import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { Store, StoreRecord } from '@meridian/store'
 import {
+  budgetOf,
   decodeSettings,
   isLostRange,
   MeridianError,
   POOLS_VERSION,
   regionLeaseKey,
+  SAFE_DEFAULTS_VERSION,
   SETTINGS_KEY,
   UnreadableRecords,
 } from '@meridian/topology'
@@ -14,6 +16,7 @@ import type { Generation, Grant, KeyspaceSchema, RangeId, RegionId, Revision } f
 import type { GlobalView } from '../global-view.ts'
 import { unmetered } from '../ownership/operation-meter.ts'
 import type { OperationMeter } from '../ownership/operation-meter.ts'
+import { lastLowering } from './budget-hold.ts'
 import { PlannedStops } from './planned-stops.ts'
 import type { StopChange } from './planned-stops.ts'
 import { decodeRegionLease, encodeRegionLease, RegionLease, renewed } from './region-lease.ts'
@@ -104,6 +107,9 @@ export interface Confirmation {
   /** Time left of the lease, ms from now. 0: it has run out. */
   readonly remainingMs: number
   readonly confirmed: readonly ConfirmedRange[]
+  /** See `ConfirmRangesResponse`. */
+  readonly viewRevision?: Revision
+  readonly loweredRevision?: Revision
 }
 
 /**
@@ -207,14 +213,15 @@ export class RegionAgent {
       // leaders must stop.
       if (isLostRange(store, range)) continue
       // No region takes such a range before its budget has run out since a renewal (SPEC G5).
-      const ownMs =
-        range.failover === 'manual' ? this.#lease.remainingAtMs(nowMs, view.revision, range.budgetMs) : remainingMs
+      const ownMs = this.#lease.remainingAtMs(nowMs, view.revision, budgetOf(range))
       const leftMs = Math.max(promisedMs, ownMs)
       const schema = range.minSchema && { minSchema: { keyspace: range.keyspace, ...range.minSchema } }
       if (leftMs > 0)
         confirmed.push({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: leftMs, ...schema })
     }
-    return { remainingMs, confirmed }
+    if (view.clusterVersion < SAFE_DEFAULTS_VERSION) return { remainingMs, confirmed }
+    const loweredRevision = lastLowering(view)
+    return { remainingMs, confirmed, viewRevision: view.revision, ...(loweredRevision > 0n && { loweredRevision }) }
   }
 
   /** Checks the view for a new term. It may show one before the next renewal is refused for it. */

@@ -65,6 +65,8 @@ export interface RegionLeaseRecord {
   readonly starting?: boolean
   /** When the last renewal was sent, by the wall clock of its server, ms. No lease depends on it. From format 4 on. */
   readonly renewedWallMs?: number
+  /** Since the region was declared silent: by then its lease and every moratorium had ended, by the wall clock of a server, ms. */
+  readonly endedWallMs?: number
 }
 
 const barField: Field<Bar> = {
@@ -93,6 +95,7 @@ const regionLeases = new RecordCodec<RegionLeaseRecord>(
     bar: optional(barField),
     starting: optional(flag),
     renewedWallMs: optional(integer()),
+    endedWallMs: optional(integer()),
   },
   ({ status, bar }) =>
     (bar === undefined) === (status === 'barred')

@@ -4,7 +4,7 @@ import { guardedTxn } from '@meridian/store'
 import type { Leadership, Operation, Store } from '@meridian/store'
 import { isMeridianError, memberKey, regionLeaseKey, sitesOf } from '@meridian/topology'
 import type { RangeDescriptor, RangeId, RegionId, Revision } from '@meridian/topology'
-import { BUDGET_HOLD_PREFIX, budgetHoldKey } from '../region-lease/budget-hold.ts'
+import { BUDGET_HOLD_PREFIX, budgetHoldKey, haveShortened } from '../region-lease/budget-hold.ts'
 import type { GlobalView } from '../global-view.ts'
 import { encodeJournal, takeoverKey, takeoverOperation } from '../journal/journal.ts'
 import type { TakeoverEntry, TakeoverPhase } from '../journal/journal.ts'
@@ -13,6 +13,7 @@ import { encodeRegionLease } from '../region-lease/region-lease.ts'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { removedIn, wasRemoved } from '../region-lease/region-registry.ts'
 import { NOT_PAUSED, pauseOf, pauseText } from '../takeover-pause/pause-record.ts'
+import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import { lookAtLeases, pauseBeforeDue, verdictOf } from './lease-watch.ts'
 import type { LeaseLook, LeaseWatch, RegionVerdict } from './lease-watch.ts'
 import { secondRegion } from './second-region.ts'
@@ -71,6 +72,8 @@ export interface AuthorityOptions {
   readonly refreshCopies?: (ranges: readonly RangeDescriptor[], signal: AbortSignal) => Promise<void>
   /** Ranges with a higher value are taken first. Default: all are equal. */
   readonly importance?: (range: RangeId) => number
+  /** Without it, a lowered budget is waited out. */
+  readonly nodesOf?: NodesOf
   readonly gate?: TakeGate
   /** Absent: no other region is asked before a takeover. */
   readonly askAboutSilence?: AskAboutSilence
@@ -215,7 +218,7 @@ export class Authority {
   }
 
   #world(leases: LeaseLook['leases']): TakeoverWorld {
-    const { view, standbyFacts, importance = () => 0 } = this.#options
+    const { view, standbyFacts, nodesOf, importance = () => 0 } = this.#options
     const pause = pauseOf(view)
     return {
       viewRevision: view.revision,
@@ -223,7 +226,10 @@ export class Authority {
       drained: view.drained,
       removed: removedAmong(leases, view),
       siteOf: sitesOf(view.regions),
+      clusterVersion: view.clusterVersion,
       holds: view.budgetHolds,
+      isShortened: (hold, range) =>
+        haveShortened(nodesOf?.(range.owner), range, view.record(budgetHoldKey(hold))?.modRevision),
       unreadableHolds: [...view.unreadable.keys()].filter((name) => name.startsWith(BUDGET_HOLD_PREFIX)),
       journal: view.journal,
       pause: pause && pauseText(pause),
@@ -325,8 +331,10 @@ export class Authority {
     const guards = [{ kind: 'mod-revision', key, equals: modRevision } as const, isMember, NOT_PAUSED]
     switch (effect.kind) {
       case 'declare': {
+        // The gate has just found that no promise of a moratorium runs.
+        const next = { ...effect.next, endedWallMs: Math.round(this.#options.wallMs()) }
         const operations: Operation[] = [
-          { kind: 'put', key, value: encodeRegionLease(effect.next) },
+          { kind: 'put', key, value: encodeRegionLease(next) },
           this.#journal(effect, leadership, { phase: 'taking', ranges: 0, left: this.#owned(region) }),
         ]
         const outcome = await guardedTxn(store, leadership, { guards, operations }, signal)
@@ -409,8 +417,8 @@ export class Authority {
   ): Operation {
     const { address, wallMs } = this.#options
     const { region, term, counter, note, forced } = effect
-    const known = this.#entry(region, term)
-    const plan = effect.plan ?? known?.plan
+    const { forPerson: _, ...known }: Partial<TakeoverEntry> = this.#entry(region, term) ?? {}
+    const plan = effect.plan ?? known.plan
     const nowWallMs = Math.round(wallMs())
     const value = encodeJournal({
       // Keeps the fields that a newer version wrote.
@@ -422,13 +430,14 @@ export class Authority {
       authority: address,
       elect: leadership.token,
       counter,
-      waitedMs: effect.kind === 'declare' ? effect.waitedMs : (known?.waitedMs ?? 0),
-      forced: forced || (known?.forced ?? false),
-      observedWallMs: known?.observedWallMs ?? nowWallMs - effect.waitedMs,
+      waitedMs: effect.kind === 'declare' ? effect.waitedMs : (known.waitedMs ?? 0),
+      forced: forced || (known.forced ?? false),
+      observedWallMs: known.observedWallMs ?? nowWallMs - effect.waitedMs,
       updatedWallMs: nowWallMs,
       ...progress,
       note,
       ...(plan === undefined ? {} : { plan }),
+      ...(effect.forPerson !== undefined && { forPerson: effect.forPerson }),
     })
     return { kind: 'put', key: takeoverKey(region, term), value }
   }

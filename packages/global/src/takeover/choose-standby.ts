@@ -2,10 +2,10 @@
 //
 // Example: the first standby is down for a minute, and returns just after the owner is lost. The second standby has followed all the
 // time. The range goes to the second, because its replication position is higher. The configured order only decides between equals.
-import { formatMs } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import { isHomeRange, judgeGlobalRows } from './global-rows.ts'
 import type { GlobalRowsVerdict } from './global-rows.ts'
+import { lossDoubt, lossObjection } from './loss-objection.ts'
 import type { StandbyFacts, TakeRight, TakeVerdict, TakeWorld } from './takeover-plan.ts'
 
 /** A standby of a range, as a possible new owner. `objection` and `doubt` complete a sentence that begins with the region. */
@@ -27,7 +27,7 @@ export interface Candidate {
 export function rankStandbys(range: RangeDescriptor, right: TakeRight, world: TakeWorld): Candidate[] {
   const standbys = range.standbys.map((region) => ({ region, facts: world.standbyFacts(range.rangeId, region) }))
   const judged = standbys.map(({ region, facts }): Candidate => {
-    const copy: CopyVerdict = range.status === 'vacant' ? {} : judgeCopy(facts, range, right)
+    const copy: CopyVerdict = range.status === 'vacant' ? {} : judgeCopy(facts, range, right, world)
     const objection = world.objection(region) ?? facts.unfit ?? copy.objection
     const globalRows = judgeGlobalRows(range, facts, standbys)
     const isInStep = facts.synchronous === true && copy.doubt === undefined
@@ -122,7 +122,12 @@ interface CopyVerdict {
   readonly isBeyondLimit?: boolean
 }
 
-function judgeCopy(facts: StandbyFacts, range: RangeDescriptor, { forced, poweredOff }: TakeRight): CopyVerdict {
+function judgeCopy(
+  facts: StandbyFacts,
+  range: RangeDescriptor,
+  { forced, poweredOff }: TakeRight,
+  { clusterVersion }: TakeWorld,
+): CopyVerdict {
   const { hasPage, stopped, lagging, unfinished } = facts
   if (!hasPage) return { objection: 'has no standby page of it' }
   // Whatever the copy looks like: a backup may have brought it back.
@@ -131,16 +136,8 @@ function judgeCopy(facts: StandbyFacts, range: RangeDescriptor, { forced, powere
   if (stopped === 'all') return { objection: 'has no write quorum for it' }
   // It would go on without data of any age, not only without the last writes. Only a person may choose that.
   if (unfinished === true) return { [forced ? 'doubt' : 'objection']: 'has not finished its copy of it' }
-  const excess = facts.outOfStep ?? excessLag(facts, range)
+  const excess = forced ? lossDoubt(range, facts) : lossObjection(range, facts, clusterVersion)
   if (excess !== undefined) return forced ? { doubt: excess } : { objection: excess, isBeyondLimit: true }
   if (stopped === 'some') return { doubt: 'has no write quorum for some of its shards' }
   return lagging === true ? { doubt: 'lags' } : {}
-}
-
-/** Why the copy is not within the lag limit of its range. Undefined: it is, or there is no limit. */
-function excessLag({ lagMs }: StandbyFacts, { maxLagMs }: RangeDescriptor): string | undefined {
-  if (maxLagMs === undefined || (lagMs !== undefined && lagMs <= maxLagMs)) return undefined
-  const limit = `the lag limit of ${formatMs(maxLagMs)}`
-  // Without the figure itself: each new text is a commit to the journal.
-  return lagMs === undefined ? `is not known to be within ${limit}` : `is further behind than ${limit}`
 }

@@ -1,7 +1,7 @@
 import type { FailOverCandidate, PlannedTransfer, RegionServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import { formatMs, MeridianError, operationId, regionId, regionLeaseKey, waitMsOf } from '@meridian/topology'
+import { budgetOf, MeridianError, operationId, regionId, regionLeaseKey, waitMsOf } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { remembered, toldOperation } from '../journal/handlers.ts'
@@ -139,15 +139,19 @@ async function refusalOf({ probes, authority }: TakeoverParts, region: RegionId,
 function takesOf(server: TakeoverParts, region: RegionId, plan: FailOverPlan, poweredOff: boolean): PlannedTransfer[] {
   const world = planWorldOf(server)
   const targets = new Map(plan.batches.flatMap(({ takes }) => takes.map(({ rangeId, target }) => [rangeId, target])))
+  const leaseMs = server.authority.regions().find((sight) => sight.region === region)?.record.leaseMs ?? 0
+  const goneMs = server.authority.forecast(region)?.goneMs ?? 0
   const stranded = new Map(plan.stranded.map(({ range, why }) => [range.rangeId, why]))
   return world.ranges
     .filter(({ owner }) => owner === region)
     .map((range) => {
       const target = targets.get(range.rangeId)
       const why = stranded.get(range.rangeId)
-      const waits = poweredOff || range.budgetMs === 0 ? undefined : waitMsOf(range.budgetMs)
+      const writesForMs = poweredOff ? 0 : Math.ceil(waitMsOf(Math.max(budgetOf(range), leaseMs)) - goneMs)
       const copy = target && world.standbyFacts(range.rangeId, target)
-      return toWirePlanned({
+      const lagMs = copy && shownLagMs(copy)
+      const lossMs = copy?.isInStep === true ? 0 : poweredOff || lagMs === undefined ? lagMs : copy?.lossMsMax
+      const planned = toWirePlanned({
         range,
         target,
         obstacles: [
@@ -157,16 +161,14 @@ function takesOf(server: TakeoverParts, region: RegionId, plan: FailOverPlan, po
             : []),
           ...(copy?.unfinished === true ? [{ text: `${target} has not finished its copy of it`, blocks: false }] : []),
           ...(target && copy?.trouble ? [{ text: troubleText(target, copy.trouble), blocks: false }] : []),
-          ...(waits === undefined
-            ? []
-            : [{ text: `is taken after ${formatMs(waits)}, when the budget of its owner has ended`, blocks: false }]),
         ],
         shards: world.shards(range.rangeId),
         lagEntries: target === undefined ? undefined : world.lagEntries(range.rangeId, target),
-        lagMs: copy && shownLagMs(copy),
+        lagMs,
         commitMs: world.commitFloorMs,
         writesPerS: world.writesPerS(range.rangeId),
       })
+      return { ...planned, ...(lossMs !== undefined && { lossMs }), ...(writesForMs > 0 && { writesForMs }) }
     })
 }
 

@@ -20,6 +20,8 @@ export interface LeaseLook {
 export interface LeaseWatch extends LeaseSeen {
   /** Own clock when a look first showed this write, or when the wait last started over. */
   readonly sinceMs: number
+  /** Own clock when a look first showed the last renewal. Every lease and budget counts from before that. */
+  readonly renewedMs: number
   /** Own clock at the last look that showed a new renewal; undefined before the first one. */
   readonly movedMs: number | undefined
 }
@@ -65,7 +67,10 @@ export function watchLeases(
     // If the authority was taken, the wait goes on: the lost term cannot come back while G is unavailable.
     const goesOn = same && !(restart && lease.record.status === 'live')
     const movedMs = watch === undefined || same ? watch?.movedMs : nowMs
-    watches.set(region, goesOn ? watch : { ...lease, sinceMs: nowMs, movedMs })
+    // A silence or a bar renews nothing. So a person who decides late does not wait all over again.
+    const isUnrenewed = same || (lease.record.status !== 'live' && lease.record.counter === watch?.record.counter)
+    const renewedMs = isUnrenewed ? watch.renewedMs : nowMs
+    watches.set(region, goesOn ? watch : { ...lease, sinceMs: nowMs, renewedMs, movedMs })
   }
   return { provenMs: nowMs, raftTerm, watches }
 }
@@ -80,9 +85,9 @@ export type RegionVerdict = (typeof REGION_VERDICTS)[number]
  * - `overdue`: no renewal for W_R. Its authority is taken, unless the brake holds.
  * - `silent`: some server waited W_R and took its authority. Its ranges are taken.
  * - `barred`: an operator took its authority, and its leases may still run.
- * - `gone`: barred for W_R, or attested to be off. Treated as silent.
+ * - `gone`: barred and without a renewal for W_R, or attested to be off. Treated as silent.
  */
-export function verdictOf({ record, sinceMs }: LeaseWatch, nowMs: number): RegionVerdict {
+export function verdictOf({ record, sinceMs, renewedMs }: LeaseWatch, nowMs: number): RegionVerdict {
   const stillMs = nowMs - sinceMs
   // The length that the holder recorded counts, not the one that this server would grant.
   const waitMs = waitMsOf(record.leaseMs)
@@ -92,7 +97,7 @@ export function verdictOf({ record, sinceMs }: LeaseWatch, nowMs: number): Regio
     case 'silent':
       return 'silent'
     case 'barred':
-      return record.bar?.poweredOff === true || stillMs >= waitMs ? 'gone' : 'barred'
+      return record.bar?.poweredOff === true || nowMs - renewedMs >= waitMs ? 'gone' : 'barred'
   }
 }
 

@@ -244,10 +244,12 @@ describe('the ranges of a silent region', () => {
     expect(s.look(coolDownMs)).toMatchObject([{ kind: 'take', batches: takes(EU, EU) }])
   })
 
-  it('end the takeover when only an operator can move the ranges that are left', () => {
+  it('call for a person when only an operator can move the ranges that are left', () => {
     const s = taken()
     s.ranges = [{ ...range(1, US, EU), failover: 'manual' }]
-    expect(s.look()).toMatchObject([{ kind: 'tell', phase: 'done', left: 1, plan: '1 left: fails over by hand only' }])
+    expect(s.look()).toMatchObject([
+      { kind: 'tell', phase: 'braked', forPerson: 1, left: 1, plan: '1 left: fails over by hand only' },
+    ])
   })
 
   it('are not moved while a budget hold cannot be read, because their owner may still use that budget', () => {
@@ -332,12 +334,16 @@ describe('the ranges of a barred region', () => {
     const known = { ...entry(US, 2n, 'taking'), left: 1, note: 'an operator revoked the lease of us' }
     s.journal.set(takeoverOperation(US, 2n), known)
     s.put(US, bar(false))
-    const plan = 'waits for the lease of us to end, 9.4 s after the start'
+    const plan = 'waits for the lease of us to end, 9.4 s after its last renewal'
     expect(s.look()).toMatchObject([{ kind: 'tell', phase: 'taking', left: 1, note: known.note, plan }])
     s.tell({ kind: 'settled', region: US, revision: s.revision as Revision })
     s.journal.set(takeoverOperation(US, 2n), { ...known, plan })
     expect(s.pass(waitMs + 1000)).toMatchObject([
-      { kind: 'tell', left: 1, plan: '1 left: waits for the budget of its owner to end, 61.5 s after the start' },
+      {
+        kind: 'tell',
+        left: 1,
+        plan: '1 left: waits for the budget of its owner to end, 61.5 s after its last renewal, or for --powered-off',
+      },
     ])
   })
 

@@ -1,5 +1,6 @@
 import { formatMs, isPartition, waitMsOf } from '@meridian/topology'
 import type { OperationId, RangeDescriptor, RangeId, RegionId, Revision, SiteOf } from '@meridian/topology'
+import { isHeld } from '../region-lease/budget-hold.ts'
 import type { BudgetHold } from '../region-lease/budget-hold.ts'
 import { hasEnded, takeoverOperation } from '../journal/journal.ts'
 import type { JournalEntry, TakeoverEntry, TakeoverPhase } from '../journal/journal.ts'
@@ -30,6 +31,10 @@ export interface TakeoverWorld {
   /** Default: each region is a site of its own. */
   readonly siteOf?: SiteOf
   readonly holds: ReadonlyMap<OperationId, BudgetHold>
+  /** Whether the owner of the range has ended the leases that this hold waits for. Default: never. */
+  readonly isShortened?: (hold: OperationId, range: RangeDescriptor) => boolean
+  /** Default: the newest. */
+  readonly clusterVersion?: number
   /** Keys of budget holds that cannot be read. Each may allow some owner to go on writing. */
   readonly unreadableHolds: readonly string[]
   readonly journal: ReadonlyMap<OperationId, JournalEntry>
@@ -88,6 +93,8 @@ interface OnRegion {
   readonly note: string
   /** Which regions get ranges, which ranges stay, and why; for people. Absent if that did not change. */
   readonly plan?: string
+  /** See `TakePlan.forPerson`. */
+  readonly forPerson?: number
 }
 
 export type TakeoverEffect =
@@ -142,8 +149,9 @@ export function step(state: TakeoverState, event: TakeoverEvent): readonly [Take
       return observed(state, event)
     case 'declared': {
       const { region, lease, nowMs } = event
+      const renewedMs = state.watches.get(region)?.renewedMs ?? nowMs
       // The state keeps its watch: a look that is on its way may still show the live lease, which would count as a renewal.
-      const watches = new Map(state.watches).set(region, { ...lease, sinceMs: nowMs, movedMs: nowMs })
+      const watches = new Map(state.watches).set(region, { ...lease, sinceMs: nowMs, renewedMs, movedMs: nowMs })
       const effect = decide({ ...state, watches }, region, event)
       if (effect?.kind === 'take') return [state, [effect]]
       return step(state, { kind: 'settled', region, revision: lease.modRevision })
@@ -187,11 +195,21 @@ function observed(before: TakeoverState, event: Observed): readonly [TakeoverSta
     busy.add(region)
     effects.push(effect)
   }
-  const over = [...world.holds].flatMap(([operation, { budgetMs }]) =>
-    nowMs - (holdsSinceMs.get(operation) ?? nowMs) >= waitMsOf(budgetMs) ? [operation] : [],
+  const over = [...world.holds].flatMap(([operation, hold]) =>
+    isOver(seen, operation, hold, event) ? [operation] : [],
   )
   if (over.length > 0) effects.push({ kind: 'release', operations: over })
   return [{ ...seen, told, busy }, effects]
+}
+
+/** While the owner is gone, a hold stays: it tells for how long that owner may have written. */
+function isOver(state: TakeoverState, operation: OperationId, hold: BudgetHold, { nowMs, world }: Observed): boolean {
+  const isWaited = nowMs - (state.holdsSinceMs.get(operation) ?? nowMs) >= waitMsOf(hold.budgetMs)
+  return world.ranges.every((range) => {
+    if (!isHeld(hold, range) || world.isShortened?.(operation, range) === true) return true
+    const watch = state.watches.get(range.owner)
+    return isWaited && (watch === undefined || verdictOf(watch, nowMs) === 'renewing')
+  })
 }
 
 /** A server that has just started did not see when a region came back. The journal has the time of its last entry. */
@@ -217,7 +235,7 @@ function decide(
   if (watch === undefined) return undefined
   const { record, modRevision } = watch
   const { term, counter } = record
-  const waitedMs = Math.floor(nowMs - watch.sinceMs)
+  const waitedMs = Math.floor(nowMs - (record.status === 'barred' ? watch.renewedMs : watch.sinceMs))
   const on = { region, modRevision, counter, waitedMs, forced: record.status === 'barred' }
   const verdict = verdictOf(watch, nowMs)
   const entry = (ofTerm: bigint): TakeoverEntry | undefined => {
@@ -236,7 +254,7 @@ function decide(
       return undefined
     case 'barred': {
       const known = entry(term)
-      const plan = `waits for the lease of ${region} to end, ${formatMs(waitMsOf(record.leaseMs))} after the start`
+      const plan = `waits for the lease of ${region} to end, ${formatMs(waitMsOf(record.leaseMs))} after its last renewal`
       if (known === undefined || known.plan === plan) return undefined
       return { ...on, kind: 'tell', term, phase: 'taking', left: owned(), note: known.note, plan }
     }
@@ -274,19 +292,19 @@ function decide(
         const { batches, left } = plan
         return { ...on, kind: 'take', term, batches, left, plannedAt: world.viewRevision, note, plan: plan.note }
       }
-      const phase = plan.settled ? 'done' : 'taking'
+      const phase = plan.forPerson > 0 ? 'braked' : plan.settled ? 'done' : 'taking'
       if (known === undefined && plan.left === 0) return undefined
       if (known?.phase === phase && known.left === plan.left && (plan.left === 0 || known.plan === plan.note)) {
         return undefined
       }
-      const news = plan.left === 0 ? {} : { plan: plan.note }
+      const news = plan.left === 0 ? {} : { plan: plan.note, ...(plan.forPerson > 0 && { forPerson: plan.forPerson }) }
       return { ...on, kind: 'tell', term, phase, left: plan.left, note, ...news }
     }
   }
 }
 
-function rightTo(region: RegionId, { record, sinceMs }: LeaseWatch, nowMs: number): TakeRight {
-  const goneMs = Math.floor(nowMs - sinceMs)
+function rightTo(region: RegionId, { record, renewedMs }: LeaseWatch, nowMs: number): TakeRight {
+  const goneMs = Math.floor(nowMs - renewedMs)
   return {
     region,
     forced: record.status === 'barred',
@@ -324,6 +342,8 @@ export interface LossForecast {
   readonly waitMs: number
   /** Why nothing would be taken over then. Undefined: nothing prevents it. */
   readonly brake: string | undefined
+  /** See `TakeRight.goneMs`. */
+  readonly goneMs: number
   readonly plan: TakePlan
   /** What would be taken over after an operator has attested that nothing of the region runs. */
   readonly byHand: TakePlan
@@ -346,9 +366,11 @@ export function forecastLoss(
   const lost: TakeoverState = { ...state, watches: new Map(state.watches).set(region, silent) }
   const brake = record.status === 'live' ? brakeOf(lost, world, nowMs) : undefined
   const takes = takeWorldOf(state, world, nowMs)
+  const stillMs = right.forced ? right.goneMs : Math.floor(nowMs - watch.sinceMs)
   return {
-    waitMs: record.status === 'silent' || right.poweredOff ? 0 : Math.max(0, waitMs - right.goneMs),
+    waitMs: record.status === 'silent' || right.poweredOff ? 0 : Math.max(0, waitMs - stillMs),
     brake: (right.forced ? undefined : world.pause) ?? brake ?? unreadableHold(right, world),
+    goneMs: right.goneMs,
     plan: planTakes(right, takes),
     byHand: planTakes({ ...right, forced: true, poweredOff: true }, takes),
   }

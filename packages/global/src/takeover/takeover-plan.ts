@@ -1,12 +1,5 @@
 import type { GlobalRowsPosition } from '@meridian/protocol'
-import {
-  allowedRegions,
-  batchWeight,
-  formatMs,
-  RANGES_PER_COMMIT_MAX,
-  rangesOverlap,
-  waitMsOf,
-} from '@meridian/topology'
+import { allowedRegions, batchWeight, budgetOf, formatMs, RANGES_PER_COMMIT_MAX, waitMsOf } from '@meridian/topology'
 import type {
   Generation,
   KeyspaceName,
@@ -17,8 +10,10 @@ import type {
   RegionId,
   Taking,
 } from '@meridian/topology'
+import { isHeld } from '../region-lease/budget-hold.ts'
 import type { BudgetHold } from '../region-lease/budget-hold.ts'
 import { chooseStandby } from './choose-standby.ts'
+import { BY_HAND, lossObjection } from './loss-objection.ts'
 
 /** `stopped`: a node names an obstacle. `unknown`: a node has not answered. */
 interface CopyTrouble {
@@ -52,14 +47,18 @@ export interface StandbyFacts {
   readonly unfit?: string
   /** It has every write that the owner acknowledged until so long before its last sign of life, ms. Undefined: not known. */
   readonly lagMs?: number
-  /** `lagMs` for a report: the owner may have written after its last sign of life, until its lease ended. */
+  /** `lagMs` for a report: the owner may have written after its last sign of life, until now or until its right to write ended. */
   readonly lagMsMax?: number
+  /** The most that a takeover loses: the lag when the owner's right to write ends, and the error of the clocks. */
+  readonly lossMsMax?: number
   /** The replication position that the copy last reported. Undefined: not known. */
   readonly position?: CopyPosition
   /** Its copy of the rows that belong to no tenant. Undefined: the keyspace has none, or the copy has not reported them. */
   readonly globalRows?: GlobalRowsPosition
   /** The owner's commits wait for it. */
   readonly synchronous?: boolean
+  /** The global tier has recorded that, so the copy has every acknowledged write. */
+  readonly isInStep?: boolean
   /** The owner is in synchronous mode, and this copy may lack writes that it has acknowledged: why. */
   readonly outOfStep?: string
   /** The owner may have an endless lease, from a time when the range had no standby. */
@@ -83,7 +82,7 @@ export interface TakeRight {
   readonly forced: boolean
   /** An operator attests that nothing of the region runs. So there is no wait. */
   readonly poweredOff: boolean
-  /** Time since the region was first seen without authority, ms. */
+  /** Time since the last renewal of the region was first seen, ms. */
   readonly goneMs: number
   /** The standby that an operator has named. A range that has this standby goes to no other. */
   readonly target?: RegionId | undefined
@@ -96,6 +95,9 @@ export interface TakeWorld {
   readonly importance: (range: RangeId) => number
   /** Holds of lowered budgets. `knownMs`: how long this server has known the hold. */
   readonly holds: readonly (BudgetHold & { readonly operation: OperationId; readonly knownMs: number })[]
+  /** See `TakeoverWorld`. */
+  readonly isShortened?: (hold: OperationId, range: RangeDescriptor) => boolean
+  readonly clusterVersion?: number
   /** Why a region may not get ranges now. Undefined: it may. */
   readonly objection: (region: RegionId) => string | undefined
   /** Why other standbys are preferred to a region. Undefined: there is no reason. */
@@ -116,6 +118,8 @@ export interface TakePlan {
   readonly left: number
   /** All remaining ranges wait for an operator. */
   readonly settled: boolean
+  /** So many ranges stay because their takeover may lose writes, which only an operator can accept. */
+  readonly forPerson: number
   /** Which region gets which ranges, which ranges stay, and why; for people. */
   readonly note: string
 }
@@ -156,12 +160,17 @@ export function planTakes(right: TakeRight, world: TakeWorld): TakePlan {
     batch.takes.push(take)
     batch.room -= batchWeight(range)
   }
-  return { batches, verdicts, left, settled, note: summary(reasons) }
+  const forPerson = verdicts.filter(({ verdict }) => verdict.kind === 'leave' && verdict.isBeyondLimit === true).length
+  return { batches, verdicts, left, settled, forPerson, note: summary(reasons) }
 }
 
 function judge(range: RangeDescriptor, right: TakeRight, world: TakeWorld): TakeVerdict {
-  const waits = stillGoing(range, right, world)
-  if (waits !== undefined) return { kind: 'leave', why: waits, person: range.failover === 'manual' && !right.forced }
+  const mayTake = (region: RegionId): boolean =>
+    lossObjection(range, world.standbyFacts(range.rangeId, region), world.clusterVersion) === undefined
+  if (range.failover === 'manual' && !right.forced && range.standbys.length > 0 && !range.standbys.some(mayTake))
+    return { kind: 'leave', why: BY_HAND, person: true, isBeyondLimit: true }
+  const waits = range.standbys.length === 0 ? undefined : stillGoing(range, right, world)
+  if (waits !== undefined) return { kind: 'leave', why: waits, person: false }
   const verdict = chooseStandby(range, right, world)
   // Every standby is within the residency of its range (T13), so only the reason needs the rules.
   const allowed = allowedRegions(range)
@@ -172,14 +181,16 @@ function judge(range: RangeDescriptor, right: TakeRight, world: TakeWorld): Take
 /** Why the old owner may still write to this range. Undefined: it surely does not. */
 function stillGoing(range: RangeDescriptor, right: TakeRight, world: TakeWorld): string | undefined {
   if (right.poweredOff) return undefined
-  if (range.failover === 'manual') {
-    if (!right.forced) return 'fails over by hand only'
-    if (right.goneMs < waitMsOf(range.budgetMs)) {
-      return `waits for the budget of its owner to end, ${formatMs(waitMsOf(range.budgetMs))} after the start`
-    }
-  }
-  const hold = world.holds.find((each) => each.keyspace === range.keyspace && rangesOverlap(each, range))
-  if (hold === undefined || hold.knownMs >= waitMsOf(hold.budgetMs)) return undefined
+  const budgetMs = budgetOf(range)
+  if (budgetMs > 0 && right.goneMs < waitMsOf(budgetMs))
+    return `waits for the budget of its owner to end, ${formatMs(waitMsOf(budgetMs))} after its last renewal, or for --powered-off`
+  const hold = world.holds.find(
+    (each) =>
+      isHeld(each, range) &&
+      each.knownMs < waitMsOf(each.budgetMs) &&
+      world.isShortened?.(each.operation, range) !== true,
+  )
+  if (hold === undefined) return undefined
   return `waits for an earlier budget of its owner to end, ${formatMs(waitMsOf(hold.budgetMs))} after it was lowered`
 }
 

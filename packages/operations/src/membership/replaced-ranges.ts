@@ -9,7 +9,7 @@ const LOOK_EVERY_MS = 1000
 
 /**
  * The ranges that were lost with the only machine of a region. The region knows them once it has begun its new store, so this
- * waits until it renews its lease. A dry run names those without a standby, unless the region works.
+ * waits until it renews its lease. A dry run names those that no standby takes over by itself, unless the region works.
  */
 export async function lostWithRegion(
   context: OperationContext,
@@ -19,8 +19,8 @@ export async function lostWithRegion(
   const renews = await untilRenewal(context, region, dryRun)
   const { owned, lost } = await ownedBy(context, region)
   if (renews && lost !== undefined) return owned.filter(({ rangeId }) => lost.has(rangeId))
-  // Standbys have taken over what they can by now.
-  return dryRun ? owned.filter(({ standbys }) => standbys.length === 0) : owned
+  // Standbys have taken over what they may by now.
+  return dryRun ? owned.filter(({ standbys, failover }) => standbys.length === 0 || failover === 'manual') : owned
 }
 
 /**

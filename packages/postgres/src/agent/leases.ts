@@ -87,6 +87,11 @@ export class FenceLeases extends RegionLeases {
     this.#changed()
   }
 
+  override async shorten(untilMs: number): Promise<boolean> {
+    await super.shorten(untilMs)
+    return this.#renew()
+  }
+
   override drop(): void {
     this.#givenUp += 1
     this.clockJumped()

@@ -1,6 +1,7 @@
 import { parseTimestamp } from '@meridian/hlc'
 import {
   EVACUATION_PREFIX,
+  failoverAdvice,
   formatKey,
   JOB_PREFIX,
   JOURNAL_PREFIX,
@@ -106,7 +107,8 @@ function ownerEvents({ key, about, before, after }: AuditChange, record: AuditRe
 
 function journalEvents(operation: string, change: AuditChange): Derived[] {
   const phase = change.after?.['phase']
-  const { kind, region, source, target, evacuation, ranges, left, note } = fieldsOf(change)
+  const { kind, region, source, target, evacuation, ranges, left, forPerson, note: noted } = fieldsOf(change)
+  const note = phase === 'braked' && Number(forPerson) > 0 ? failoverAdvice(region ?? '') : noted
   const type = (kind === 'takeover' ? TAKEOVER_EVENTS : ENDS)[phase ?? '']
   // The end of an evacuation stands for all its transfers.
   if (type === undefined || evacuation !== undefined) return []

@@ -1,4 +1,4 @@
-import { endPauses, pauseOf } from '@meridian/global'
+import { endPauses, pauseOf, rangesForPerson } from '@meridian/global'
 import { TakeoverServiceDefinition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import { pauseNotes } from '../paused-takeovers.ts'
@@ -10,5 +10,10 @@ export const takeoverPause = feature({
   }),
   services: (_, { global }) => [implement(TakeoverServiceDefinition, global.takeover)],
   notes: pauseNotes,
-  metrics: ({ globalView }) => ({ takeoversPaused: pauseOf(globalView) !== undefined }),
+  metrics: ({ globalView, authority }) => ({
+    takeoversPaused: pauseOf(globalView) !== undefined,
+    forPerson: authority
+      .regions()
+      .map(({ region, record }) => [region, rangesForPerson(globalView.journal, region, record)]),
+  }),
 })

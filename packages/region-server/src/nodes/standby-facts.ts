@@ -80,7 +80,11 @@ export function standbyFactsOf(
       ...(lag === undefined ? {} : { lagging: lag > LAG_ENTRIES_MAX }),
       ...(inTime && { ...inTime, lagging: inTime.lagMs > LAG_MS_MAX }),
       ...(recorded && stepOf(recorded, region, inTime)),
-      ...(inTime?.ownerForced !== undefined && { synchronous: false, outOfStep: forcedText(inTime.ownerForced) }),
+      ...(inTime?.ownerForced !== undefined && {
+        synchronous: false,
+        isInStep: false,
+        outOfStep: forcedText(inTime.ownerForced),
+      }),
       ...(descriptor && globalView.isEndless?.(descriptor) === true && { isOwnerEndless: true }),
       ...(unfit === undefined ? {} : { unfit }),
       ...(hasPage && isUnfinished?.(range, region, descriptor) === true ? { unfinished: true } : {}),
@@ -100,13 +104,13 @@ function stepOf(
   { inStep }: SynchronousRecord,
   region: RegionId,
   lag: StandbyLag | undefined,
-): Pick<StandbyFacts, 'synchronous' | 'outOfStep'> {
+): Pick<StandbyFacts, 'synchronous' | 'isInStep' | 'outOfStep'> {
   const lacks = (outOfStep: string): ReturnType<typeof stepOf> => ({ synchronous: false, outOfStep })
   if (inStep === undefined)
     return lacks('may lack acknowledged writes, because the owner went on without its synchronous standby')
   if (inStep !== region) return lacks(`may lack acknowledged writes, because commits wait only for ${inStep}`)
   return lag?.isSteady === true
-    ? { synchronous: true }
+    ? { synchronous: true, isInStep: true }
     : lacks('is not known to get the synchronous commits of this range')
 }
 

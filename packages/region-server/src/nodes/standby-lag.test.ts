@@ -21,12 +21,16 @@ interface Owner {
   readonly renewedS?: number
   readonly lives?: boolean
   readonly downSinceS?: number
+  readonly leaseS?: number
+  readonly budgetS?: number
+  /** Second at which it was declared silent, in a cluster with the moratorium. */
+  readonly endedS?: number
 }
 
 function lagS(
   rounds: readonly Round[],
-  { renewedS, lives = false, downSinceS }: Owner,
-  field: 'lagMs' | 'lagMsMax' = 'lagMs',
+  { renewedS, lives = false, downSinceS, leaseS = 9, budgetS = 0, endedS }: Owner,
+  field: 'lagMs' | 'lagMsMax' | 'lossMsMax' = 'lagMs',
 ): number | undefined {
   const places = {
     generation: range.generation,
@@ -46,16 +50,28 @@ function lagS(
     term: 1n,
     counter: 1n,
     status: lives ? 'live' : 'silent',
-    leaseMs: 9000,
+    leaseMs: leaseS * 1000,
+    ...(endedS !== undefined && { endedWallMs: endedS * 1000 }),
     ...renewal,
   })
   const node = { nodeId: nodeId('db'), ...(downSinceS !== undefined && { downSinceMs: downSinceS * 1000 }) }
   const lag = standbyLags({
-    globalView: { record: (key) => ({ key, value }) as StoreRecord },
+    globalView: {
+      record: (key) => ({ key, value }) as StoreRecord,
+      settings: {
+        regionLeaseMs: 9000,
+        nodeLeaseMs: 6000,
+        maxClockOffsetMs: 500,
+        moratorium: endedS !== undefined,
+        earlier: [],
+      },
+      budgetHolds: new Map(),
+    },
+    wallMs: () => 160_000,
     freshness: () => known,
     ownerPage: () => page,
     nodesOf: () => [node as NodeRecord],
-  })(range, EU)
+  })({ ...range, failover: 'manual', budgetMs: budgetS * 1000 }, EU)
   return lag && lag[field] / 1000
 }
 
@@ -121,6 +137,16 @@ test.each<[string, readonly Round[], Owner, number | undefined]>([
 test('a report counts what the owner may have written after its last renewal', () => {
   expect(lagS([[102, 1]], { renewedS: 100, lives: true }, 'lagMsMax')).toBe(1)
   expect(lagS([[160, 59]], { renewedS: 100 }, 'lagMsMax')).toBe(8)
+})
+
+test.each<[string, Owner, number]>([
+  ['its lease', { renewedS: 100 }, 11],
+  ['a planned stop', { renewedS: 100, leaseS: 120 }, 122],
+  ['its budget', { renewedS: 100, budgetS: 300 }, 302],
+  ['a moratorium', { renewedS: 100, endedS: 150 }, 52],
+  ['the lease of a database that died long before its region gave up', { renewedS: 150, downSinceS: 105 }, 16],
+])('the bound of a loss counts beyond the last report of the standby, to the end of %s', (_, owner, lossS) => {
+  expect(lagS([[100, 1]], owner, 'lossMsMax')).toBe(lossS)
 })
 
 test('an owner counts as forced open until its standby says otherwise', () => {

@@ -1,8 +1,16 @@
-import { decodeRegionLease } from '@meridian/global'
+import { decodeRegionLease, isHeld } from '@meridian/global'
 import type { GlobalView, StandbyFacts } from '@meridian/global'
 import type { GlobalRowsPosition } from '@meridian/protocol'
 import { shardsStopped } from '@meridian/region'
-import { factsOf, getOrInsert, nodesById, nodesIn, regionLeaseKey, UnreadableRecords } from '@meridian/topology'
+import {
+  budgetOf,
+  factsOf,
+  getOrInsert,
+  nodesById,
+  nodesIn,
+  regionLeaseKey,
+  UnreadableRecords,
+} from '@meridian/topology'
 import type { Generation, NodeRecord, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { Heard, LogPosition, RangePlaces } from './range-loads.ts'
 
@@ -100,6 +108,7 @@ export interface StandbyLag {
   /** See `StandbyFacts.lagMs`. */
   readonly lagMs: number
   readonly lagMsMax: number
+  readonly lossMsMax: number
   readonly position?: CopyPosition
   readonly globalRows?: GlobalRowsPosition
   readonly synchronous?: boolean
@@ -108,7 +117,8 @@ export interface StandbyLag {
 }
 
 export interface LagSources {
-  readonly globalView: Pick<GlobalView, 'record'>
+  readonly globalView: Pick<GlobalView, 'record' | 'settings' | 'budgetHolds'>
+  readonly wallMs: () => number
   readonly freshness: (range: RangeId) => Freshness | undefined
   readonly ownerPage: (range: RangeId) => Page | undefined
   readonly nodesOf: (region: RegionId) => Iterable<NodeRecord> | undefined
@@ -133,11 +143,22 @@ export function standbyLags(sources: LagSources): (range: RangeDescriptor, regio
     const aliveMs = Math.max(known.wroteAfterMs, Math.min(lease.renewedWallMs, stoppedMs))
     // While the owner lives, the copy has gone on since it was asked. A takeover does not count on that.
     const untilMs = lease.status === 'live' ? Math.min(aliveMs, copy.toldMs) : aliveMs
-    const endMs = Math.min(copy.toldMs, stoppedMs, aliveMs + Math.max(lease.leaseMs, range.budgetMs))
+    const { moratorium = false, maxClockOffsetMs = 0 } = sources.globalView.settings ?? {}
+    const holds = [...sources.globalView.budgetHolds.values()].filter((hold) => isHeld(hold, range))
+    // `leaseMs` covers planned stops.
+    const rightMs = Math.max(lease.leaseMs, budgetOf(range), ...holds.map(({ budgetMs }) => budgetMs))
+    // Nobody records how long a moratorium has lasted, only that it was over when the region was declared silent.
+    const promisedMs = moratorium && lease.status !== 'live' ? (lease.endedWallMs ?? sources.wallMs()) : 0
+    const endMs = Math.max(aliveMs, Math.min(stoppedMs + rightMs, Math.max(lease.renewedWallMs + rightMs, promisedMs)))
     const behind = (atMs: number): number => Math.max(0, Math.ceil(atMs - copy.upToMs))
+    const isLive = lease.status === 'live'
     return {
       lagMs: behind(untilMs),
-      lagMsMax: behind(Math.max(untilMs, endMs)),
+      lagMsMax: behind(
+        Math.max(untilMs, Math.min(endMs, isLive ? Math.min(copy.toldMs, stoppedMs) : sources.wallMs())),
+      ),
+      // The owner, the standby and the server that asked it each have a clock.
+      lossMsMax: behind(isLive ? untilMs + endMs - aliveMs : endMs) + 2 * maxClockOffsetMs,
       position: copy.position,
       ...(copy.globalRows && { globalRows: copy.globalRows }),
       ...(copy.synchronous && { synchronous: true }),

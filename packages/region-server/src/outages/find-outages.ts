@@ -1,3 +1,4 @@
+import { rangesForPerson } from '@meridian/global'
 import type { TakeoverEntry } from '@meridian/global'
 import type { ListOutagesRequest, ListOutagesResponse, Outage } from '@meridian/protocol'
 import { nodesIn, rangeIsOpen, tenantTypeOf } from '@meridian/topology'
@@ -79,6 +80,7 @@ export function outagesOf(server: ServerParts, keyspace: KeyspaceName, region: R
           ? `the database of ${region}${server.databaseWatch?.isDown(region) === true ? '' : ', or its agent,'} is down`
           : (recorded?.cause ?? `${region} does not renew its lease`),
         rangesStopped: stopped,
+        ...(rangesForPerson(globalView.journal, region, record) > 0 && { needsPerson: true }),
       })
   }
   return outages.map((outage, at) => {

@@ -4,6 +4,7 @@ import type { HitTenant, ListTakenKeysResponse, TakenKeys, TenantKeys } from '@m
 import { clientOf } from '@meridian/rpc'
 import {
   allowedRegions,
+  budgetOf,
   compareEnds,
   formatTenant,
   keyOfBytes,
@@ -148,6 +149,7 @@ function whyStayed(range: RangeDescriptor): Pick<HitKeys, 'stayed' | 'why'> | un
 function stillThere(server: ServerParts, { keyspace, region }: FoundOutage, setAside: SetAside): HitKeys[] {
   const forecast = server.authority.forecast(region)
   const verdicts = new Map(forecast?.plan.verdicts.map(({ range, verdict }) => [range.rangeId, verdict]))
+  const isBarred = server.authority.regions().some((each) => each.region === region && each.record.status === 'barred')
   const reasonOf = (range: RangeDescriptor): Pick<HitKeys, 'stayed' | 'why'> => {
     const [verdict, aside] = [verdicts.get(range.rangeId), setAside.get(range.rangeId)]
     if (verdict?.kind === 'take' && forecast?.brake === undefined)
@@ -158,8 +160,10 @@ function stillThere(server: ServerParts, { keyspace, region }: FoundOutage, setA
   }
   return ownedBy(server, keyspace, region).map((range) => {
     const { start, end } = range
-    const endless = server.globalView.isEndless(range) && { mayWrite: true }
-    return { start, end, state: 'stopped', ...endless, ...(whyStayed(range) ?? reasonOf(range)) }
+    const hasBudget = (forecast?.goneMs ?? 0) < budgetOf(range) && server.databaseWatch?.isDown(region) !== true
+    const writing = (hasBudget || server.globalView.isEndless(range)) && { mayWrite: true }
+    const byPolicy = isBarred && range.standbys.length > 0 ? undefined : whyStayed(range)
+    return { start, end, state: 'stopped', ...writing, ...(byPolicy ?? reasonOf(range)) }
   })
 }
 

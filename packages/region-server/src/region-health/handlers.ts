@@ -19,7 +19,16 @@ export interface HealthParts {
   readonly region: RegionId
   readonly globalView: Pick<
     GlobalView,
-    'range' | 'ranges' | 'regions' | 'regionStores' | 'drained' | 'isRestoring' | 'record' | 'synchronous' | 'isEndless'
+    | 'range'
+    | 'ranges'
+    | 'regions'
+    | 'regionStores'
+    | 'drained'
+    | 'isRestoring'
+    | 'record'
+    | 'synchronous'
+    | 'isEndless'
+    | 'journal'
   >
   readonly regionView: RegionView
   readonly globalStore: Pick<StampedStore, 'lastStamp'>
@@ -92,7 +101,11 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     store: globalView.regionStores.get(region),
     ranges,
     lagOf: (range) => copies.load(range)?.lagEntries.get(region),
-    lagMsOf: (range) => copies.standbyFacts(range, region).lagMs,
+    journal: globalView.journal,
+    lagMsOf: (range) => {
+      const { isInStep, lossMsMax } = copies.standbyFacts(range, region)
+      return isInStep === true ? 0 : lossMsMax
+    },
     synchronousOf: (pool) => globalView.synchronous(region, pool),
     isEndless: (range) => globalView.isEndless(range),
     // No stream works while its owner's database is down, and the owner's region names that cause.

@@ -11,6 +11,7 @@ export const IMPAIRMENTS = {
   'region-stopped': ['critical', runbook('regionnotwriting')],
   'lease-overdue': ['critical', runbook('regionleaseshort')],
   'region-taken': ['critical', runbook('regiontaken')],
+  'failover-needed': ['critical', runbook('failoverneeded')],
   'store-lost': ['critical', 'operating/regions.md#replace-a-machine'],
   'store-full': ['critical', runbook('storefilling')],
   'ranges-lost': ['critical', 'operating/failover.md#fail-over-by-hand'],

@@ -1,4 +1,4 @@
-import { getOrInsert, isLostRange, rangeIsOpen } from '@meridian/topology'
+import { budgetOf, getOrInsert, isLostRange, rangeIsOpen } from '@meridian/topology'
 import type { RangeDescriptor, RegionId, RegionStoreRecord } from '@meridian/topology'
 
 /** The ranges of the cluster as they concern one region. */
@@ -10,7 +10,7 @@ export interface RangeTally {
   readonly open: readonly RangeDescriptor[]
   readonly frozen: number
   readonly moving: number
-  /** `open`, by their failover policy and budget. The region may write to all of one group for the same time. */
+  /** `open`, by their budget. The region may write to all of one group for the same time. */
   readonly byBudget: readonly (readonly RangeDescriptor[])[]
   /** Those of which it is a standby. */
   readonly followed: readonly RangeDescriptor[]
@@ -46,7 +46,7 @@ export function rangeTally(
     open,
     frozen: open.filter(({ status }) => status === 'frozen').length,
     moving: open.filter(({ status }) => status === 'moving').length,
-    byBudget: [...Map.groupBy(open, ({ failover, budgetMs }) => (failover === 'manual' ? budgetMs : -1)).values()],
+    byBudget: [...Map.groupBy(open, budgetOf).values()],
     followed,
     pooled: [...open, ...followed].filter((range) => range.pool !== undefined && rangeIsOpen(range)),
     lagLimited: followed.filter(

@@ -1,9 +1,9 @@
-import { usualLeaseMsOf } from '@meridian/global'
-import type { RegionSight, SynchronousRecord } from '@meridian/global'
+import { rangesForPerson, usualLeaseMsOf } from '@meridian/global'
+import type { GlobalView, RegionSight, SynchronousRecord } from '@meridian/global'
 import type { RegionHealth } from '@meridian/protocol'
 import { STOPPED_ADVICE } from '@meridian/region'
 import type { ControllerHealth, MissingReplicas } from '@meridian/region'
-import { counted, formatMs, formatPlace, waitMsOf } from '@meridian/topology'
+import { budgetOf, counted, failoverAdvice, formatMs, formatPlace, waitMsOf } from '@meridian/topology'
 import type { Trouble } from '../nodes/copy-troubles.ts'
 import type { StoreSight } from '../space-keeper.ts'
 import type { PoolName, RangeDescriptor, RangeId, RegionId, RegionStoreRecord } from '@meridian/topology'
@@ -85,7 +85,8 @@ export interface RegionFacts {
   readonly ranges: readonly RangeDescriptor[]
   /** Entries that the region's copy of a range lacks; undefined if not known. */
   readonly lagOf: (range: RangeId) => bigint | undefined
-  /** See `StandbyFacts.lagMs`. Absent: not known. */
+  readonly journal?: GlobalView['journal']
+  /** See `StandbyFacts.lossMsMax`. Absent: not known. */
   readonly lagMsOf?: (range: RangeId) => number | undefined
   /** See `StandbyFacts.trouble`. */
   readonly troubleOf?: (range: RangeId) => Trouble | undefined
@@ -154,11 +155,16 @@ export function regionWords(facts: WordFacts): Words {
   const { region, sight, drained, ranges } = facts
   const { lost, open, frozen, moving, lagLimited, pooled } = rangeTally(ranges, region, facts.store)
   const { works, impaired } = facts.own === undefined ? otherWords(facts, open) : ownWords(facts, facts.own, open)
+  const waiting = forPerson(facts)
+  if (waiting > 0)
+    impaired.unshift(
+      impairment('failover-needed', `${counted(waiting, 'range')} not taken over: ${failoverAdvice(region)}`),
+    )
   if (facts.store?.state === 'lost') {
     impaired.push(
       impairment(
         'store-lost',
-        'its store lost its data: standbys take over its ranges, then it starts with a new store',
+        'its store lost its data: standbys take over the automatic ranges, then it starts with a new store',
       ),
     )
   }
@@ -169,7 +175,9 @@ export function regionWords(facts: WordFacts): Words {
       impairment(
         'ranges-lost',
         `${counted(lost.length, 'range')} not opened, since the shards were lost with its store (${named.join(', ')}${rest}): ` +
-          'meridian region failover --even-alive, or meridian range mark-lost',
+          (lost.every(({ pool }) => pool !== undefined)
+            ? `if its database is intact, meridian range open ${named[0]}; else meridian region failover ${region} --even-alive`
+            : 'meridian region failover --even-alive, or meridian range mark-lost'),
       ),
     )
   }
@@ -201,6 +209,9 @@ export function regionWords(facts: WordFacts): Words {
   const causes = databases.map(({ cause }) => cause)
   return { works, impaired: [...causes, ...withoutEffects(impaired, databases, own?.nodesDown ?? 0)] }
 }
+
+const forPerson = ({ journal, region, sight }: WordFacts): number =>
+  journal && sight ? rangesForPerson(journal, region, sight.record) : 0
 
 /** What follows from nodes that are down. The advice of these lines is for nodes that can replace each other. */
 const OF_NODES: ReadonlySet<ImpairmentKind> = new Set([
@@ -272,7 +283,7 @@ function lagLimitWords({ lagMsOf }: WordFacts, limited: readonly RangeDescriptor
     const { rangeId, maxLagMs = Infinity } = range
     const lagMs = lagMsOf?.(rangeId)
     if (lagMs !== undefined && lagMs <= maxLagMs) return []
-    const lag = lagMs === undefined ? 'lag not known' : `${formatMs(lagMs)} behind`
+    const lag = lagMs === undefined ? 'lag not known' : `could lose ${formatMs(lagMs)}`
     return [`${formatPlace(range)}: ${lag}, limit ${formatMs(maxLagMs)}`]
   })
   if (beyond.length === 0) return []
@@ -479,7 +490,8 @@ function crowdedWords(store: StoreFullness): string {
     : `the etcd of the ${tier} tier is nearly full (${used}): ${failed ?? 'its history is dropped early'}; ${wayOut}`
 }
 
-function otherWords({ sight, mapAgeMs, isRestoring }: WordFacts, open: readonly RangeDescriptor[]): Words {
+function otherWords(facts: WordFacts, open: readonly RangeDescriptor[]): Words {
+  const { sight, mapAgeMs, isRestoring } = facts
   const works: string[] = []
   const impaired: Impairment[] = []
   if (sight === undefined) impaired.push(impairment('no-lease', 'it never had a lease'))
@@ -505,7 +517,8 @@ function otherWords({ sight, mapAgeMs, isRestoring }: WordFacts, open: readonly 
         )
         break
       case 'silent':
-        impaired.push(impairment('region-taken', 'its lease has expired: its ranges fail over to standbys'))
+        if (forPerson(facts) === 0)
+          impaired.push(impairment('region-taken', 'its lease has expired: its ranges fail over to standbys'))
         break
       case 'barred':
         impaired.push(
@@ -516,7 +529,12 @@ function otherWords({ sight, mapAgeMs, isRestoring }: WordFacts, open: readonly 
         )
         break
       case 'gone':
-        impaired.push(impairment('region-taken', 'an operator failed it over: its ranges go to standbys'))
+        impaired.push(
+          impairment(
+            'region-taken',
+            `an operator failed it over: its ranges go to standbys${open.some((range) => budgetOf(range) > 0) ? ' when their budget has ended' : ''}`,
+          ),
+        )
         break
     }
   }
@@ -546,7 +564,7 @@ function ownOutlook({ leaseMs, moratoriumMs, groups }: OwnRegion): Outlook {
 function otherOutlook({ sight }: RegionFacts, open: readonly RangeDescriptor[]): Outlook {
   if (sight === undefined || sight.record.status !== 'live') return { continuesMs: 0, continuesBy: '' }
   const { leaseMs } = sight.record
-  const bought = open.map(({ failover, budgetMs }) => (failover === 'manual' ? Math.max(budgetMs, leaseMs) : leaseMs))
+  const bought = open.map((range) => Math.max(budgetOf(range), leaseMs))
   const shortest = bought.length === 0 ? leaseMs : Math.min(...new Set(bought))
   return { continuesMs: shortest - sight.stillMs, continuesBy: shortest > leaseMs ? 'budget' : 'lease' }
 }

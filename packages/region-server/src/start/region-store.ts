@@ -1,8 +1,11 @@
 import {
   bootstrapGlobal,
+  decodeJournal,
+  decodeRegionLease,
   lookAtLeases,
   NOTHING_WATCHED,
   TAKEOVER_TIMING,
+  takeoverOperation,
   verdictOf,
   watchLeases,
 } from '@meridian/global'
@@ -18,6 +21,8 @@ import {
   GlobalMap,
   INCARNATION_KEY,
   isMeridianError,
+  journalKey,
+  nextIncarnationRecord,
   nextStoreStep,
   RANGE_PREFIX,
   rangeIsOpen,
@@ -25,7 +30,6 @@ import {
   regionStoreKey,
   STAMP_KEY,
   STORE_IDENTITY_KEY,
-  nextIncarnationRecord,
   UnreadableRecords,
 } from '@meridian/topology'
 import type { Incarnation, RegionId, RegionStoreRecord, Revision, StoreIdentity, StoreStep } from '@meridian/topology'
@@ -145,7 +149,9 @@ export async function openRegionStore(
           waitingFor = `a version that can read all ranges: ${unread}`
           break
         }
-        if (followed === 0) {
+        const copied = open.filter(({ standbys }) => standbys.length > 0).length
+        // A range that waits for a person can also open again in the new store.
+        if (followed === 0 || (await answered(() => awaitingPerson(options, lease, signal))) >= copied) {
           await write(nextIncarnationRecord(step.record, open, wallMs()), stamp)
           continue
         }
@@ -159,6 +165,20 @@ export async function openRegionStore(
     told = waitingFor
     await clock.sleep(LOOK_EVERY_MS, signal)
   }
+}
+
+/** How many ranges the takeover of this region has left to a person. */
+async function awaitingPerson(
+  { region, globalStore }: RegionStoreOptions,
+  lease: StoreRecord | undefined,
+  signal: AbortSignal,
+): Promise<number> {
+  if (lease === undefined) return 0
+  const stored = await globalStore.get(journalKey(takeoverOperation(region, decodeRegionLease(lease.value).term)), {
+    signal,
+  })
+  const entry = stored && new UnreadableRecords().read(stored.key, stored.value, decodeJournal)
+  return (entry?.kind === 'takeover' && entry.forPerson) || 0
 }
 
 /**

@@ -27,7 +27,7 @@ import { fromWireRenewal } from './relay.ts'
 import type { Relay } from './relay.ts'
 
 export interface NodeParts {
-  readonly registry: Pick<NodeRegistry, 'register' | 'endLife' | 'noteWrongVersion' | 'noteSchemas'>
+  readonly registry: Pick<NodeRegistry, 'register' | 'endLife' | 'noteWrongVersion' | 'noteTold' | 'budgetFloor'>
   readonly controller: Pick<RegionController, 'acting'>
   readonly relay: Pick<Relay, 'renew'>
   readonly regionView: Pick<RegionView, 'nodes'>
@@ -88,7 +88,9 @@ export function nodeHandlers(
         release,
         schemas: fromWireSchemas(request.schemas),
       }
-      return { nodeEpoch: await registry.register(registration, call.signal) }
+      const epoch = await registry.register(registration, call.signal)
+      const budgetFloor = registry.budgetFloor()
+      return { nodeEpoch: epoch, ...(budgetFloor > 0n && { budgetFloor }) }
     },
 
     renewNode: async (request, call) => {
@@ -100,9 +102,13 @@ export function nodeHandlers(
         checkRelease({ ...nodeRelease(node), oldestFormat: 0 }, clusterVersion())
       const schemas = fromWireSchemas(request.schemas)
       const answer = await relay.renew(renewal, call.signal)
-      if (!sameSchemas(node?.schemas, schemas))
-        await registry.noteSchemas(renewal.nodeId, renewal.nodeEpoch, schemas, call.signal)
-      const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
+      const { shortenedTo = 0n } = request
+      const news = shortenedTo > (node?.shortenedTo ?? 0n) && { shortenedTo }
+      if (news || !sameSchemas(node?.schemas, schemas))
+        await registry.noteTold(renewal.nodeId, renewal.nodeEpoch, { schemas, ...news }, call.signal)
+      const confirmed = await confirmRanges(request, call)
+      // A node that leads nothing now may still have a lease by a lowered budget.
+      const confirmation = request.ranges.length > 0 || confirmed.loweredRevision !== undefined ? confirmed : undefined
       const reconnectSpreadMs = isLarge() ? RECONNECT_SPREAD_MS : undefined
       return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation, reconnectSpreadMs }
     },

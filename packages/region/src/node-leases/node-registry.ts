@@ -180,12 +180,23 @@ export class NodeRegistry {
     return { decided, modRevision: stored?.modRevision, incarnation: held.value }
   }
 
-  /** Stores the schema versions that this life of a node tells. It tells them with each renewal, so a failure does no harm. */
-  async noteSchemas(id: NodeId, life: NodeEpoch, schemas: NodeRecord['schemas'], signal: AbortSignal): Promise<void> {
+  /** The highest `shortenedTo` of any node. A registration compares the node's own record, which keeps what it has reported. */
+  budgetFloor(): bigint {
+    const nodes = this.#options.view.nodes.values()
+    return nodes.reduce((most, { node: { shortenedTo = 0n } }) => (shortenedTo > most ? shortenedTo : most), 0n)
+  }
+
+  /** Stores what this life of a node tells of itself. It tells that with each renewal, so a failure does no harm. */
+  async noteTold(
+    id: NodeId,
+    life: NodeEpoch,
+    told: Pick<NodeRecord, 'schemas' | 'shortenedTo'>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const stored = this.#options.view.nodes.get(id)
     if (stored?.node.nodeEpoch !== life || stored.node.status !== 'up') return
     const guards = [{ kind: 'mod-revision' as const, key: nodeKey(id), equals: stored.modRevision }]
-    const operations = [{ kind: 'put' as const, key: nodeKey(id), value: encodeNode({ ...stored.node, schemas }) }]
+    const operations = [{ kind: 'put' as const, key: nodeKey(id), value: encodeNode({ ...stored.node, ...told }) }]
     try {
       await this.#commits.commit({ guards, operations }, signal)
     } catch (error) {
@@ -314,6 +325,7 @@ export function decideRegistration(
       ...offer,
       ...(labels && { labels }),
       ...(schemas && { schemas }),
+      ...(known?.shortenedTo !== undefined && { shortenedTo: known.shortenedTo }),
     },
   }
 }

@@ -68,6 +68,7 @@ const WELL: Readonly<Record<string, string>> = {
   'meridian_node_quarantined_entries{region="eu",id="n1"}': '0x1600',
   'meridian_records_unreadable{region="eu"}': '0x1600',
   'meridian_takeovers_paused{region="eu"}': '0x1600',
+  'meridian_ranges_awaiting_failover{region="eu",owner="us"}': '0x1600',
   'meridian_databases_forced_open{region="eu"}': '0x1600',
   'meridian_postgres_forced_open_seconds{region="eu",id="a"}': '0x1600',
   // The time of these tests begins at 0: eu rehearsed 88 days before, and us, where drills are off, 91 days before.
@@ -114,6 +115,7 @@ const ILL: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     Object.keys(WELL).flatMap((series) => (series.startsWith('meridian_region_ready') ? [[series, '_']] : [])),
   ),
   MeridianDutyFailing: { 'meridian_duty_failing_seconds{region="eu",id="s1",duty="janitor"}': '0+60x1600' },
+  MeridianFailoverNeeded: { 'meridian_ranges_awaiting_failover{region="eu",owner="us"}': '3x1600' },
   MeridianRegionTaken: { 'meridian_operations{region="eu",kind="takeover",outcome="done"}': '1x1600' },
   MeridianProcessDown: { 'up{job="meridian",instance="eu"}': '0x1600' },
   MeridianRegionLeaseShort: { 'meridian_region_lease_remaining_seconds{region="eu"}': '7 2x1600' },

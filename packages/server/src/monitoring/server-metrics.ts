@@ -158,6 +158,12 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
     read: ({ unreadable }) => unreadable,
   },
   {
+    name: 'meridian_ranges_awaiting_failover',
+    help: 'Ranges of a silent region that only a person can fail over, because that may lose writes.',
+    labels: ['owner'],
+    read: ({ forPerson = [] }) => forPerson.map(([owner, ranges]) => [{ owner }, ranges]),
+  },
+  {
     name: 'meridian_takeovers_paused',
     help: '1 while automatic takeovers of regions are paused.',
     read: ({ takeoversPaused }) => (takeoversPaused === true ? 1 : 0),

@@ -99,6 +99,8 @@ const UNTOLD = new Set([
   'plannedStops',
   'starting',
   'renewedWallMs',
+  'endedWallMs',
+  'shortenedTo',
   'losslessFrom',
   'losslessTo',
   'births',
@@ -106,7 +108,7 @@ const UNTOLD = new Set([
 const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation', 'integerKeys'] as const
 /** More such fields, by the prefix of the key. Events are made of single records, which must say what has ended or returned. */
 const ALSO_ABOUT: Readonly<Record<string, readonly string[]>> = {
-  [JOURNAL_PREFIX]: ['kind', 'region', 'source', 'target', 'ranges', 'left'],
+  [JOURNAL_PREFIX]: ['kind', 'region', 'source', 'target', 'ranges', 'left', 'forPerson'],
   [EVACUATION_PREFIX]: ['verb'],
   [JOB_PREFIX]: ['kind', 'subject', 'checkOnly'],
   '/region/': ['status'],

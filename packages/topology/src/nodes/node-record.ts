@@ -55,6 +55,8 @@ export interface NodeRecord extends InPool {
   readonly format?: number
   /** The schema versions on its disk, in the order of their keyspaces, as it last told them. */
   readonly schemas?: readonly KeyspaceSchema[] | undefined
+  /** It has no lease by a budget that was lowered up to this revision of the global tier. */
+  readonly shortenedTo?: bigint
 }
 
 const REFUSAL_TEXTS: Readonly<Record<string, string>> = {

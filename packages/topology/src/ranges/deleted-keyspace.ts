@@ -1,6 +1,6 @@
-import { operationId } from '../ids.ts'
-import type { OperationId } from '../ids.ts'
-import { counter, flag, integer, RecordCodec, text } from '../records/json-record.ts'
+import { operationId, poolName, regionId } from '../ids.ts'
+import type { OperationId, PoolName, RegionId } from '../ids.ts'
+import { counter, flag, integer, list, optional, RecordCodec, text } from '../records/json-record.ts'
 import { generation } from '../token.ts'
 import type { Generation } from '../token.ts'
 
@@ -15,6 +15,9 @@ export interface DeletedKeyspace {
   readonly generation: Generation
   /** The longest budget of its ranges, ms: for so long, a leader that is cut off may go on. */
   readonly budgetMs: number
+  /** The owners of its ranges with a budget, and the pool of their nodes. */
+  readonly owners?: readonly RegionId[]
+  readonly pool?: PoolName
   /** False while records of its ranges remain, or a leader may still serve. Such ranges are in no map, and the name is not free. */
   readonly finished: boolean
 }
@@ -23,6 +26,8 @@ const tombstones = new RecordCodec<DeletedKeyspace>('deleted keyspace', {
   operation: text(operationId),
   generation: counter(generation),
   budgetMs: integer(),
+  owners: optional(list(text(regionId))),
+  pool: optional(text(poolName)),
   finished: flag,
 })
 

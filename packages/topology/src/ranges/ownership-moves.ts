@@ -75,8 +75,9 @@ export interface TakeOverCommand extends OnRanges {
 /** Replaces the whole policy. */
 export interface SetPolicyCommand extends OnRanges, TakeoverPolicy {
   readonly kind: 'set-policy'
-  /** Absent: the first ranges of the keyspace that have another policy, as many as fit into one commit. */
+  /** Without this and `starts`: the first ranges of the keyspace that have another policy, as many as fit into one commit. */
   readonly start?: Key
+  readonly starts?: readonly Key[]
 }
 
 /** Sets what these ranges want of their replicas. Their regions bring it about afterwards. */
@@ -184,7 +185,7 @@ export function markLost(map: RangeMap, command: MarkLostCommand, context: Owner
 }
 
 export function setPolicy(map: RangeMap, command: SetPolicyCommand, context: OwnershipContext): OwnershipChange {
-  const { keyspace, start, failover, budgetMs } = command
+  const { keyspace, start, starts = start === undefined ? undefined : [start], failover, budgetMs } = command
   const policy = statedPolicy({ failover, budgetMs, maxLag: maxLagOf(command) })
   const complaint = policyComplaint(policy)
   if (complaint !== undefined) {
@@ -193,9 +194,8 @@ export function setPolicy(map: RangeMap, command: SetPolicyCommand, context: Own
   }
   const differs = (range: RangeDescriptor): boolean => !samePolicy(range, policy)
   const touched =
-    start === undefined
-      ? map.list(keyspace).filter(differs).slice(0, OWNERSHIP_BATCH_MAX)
-      : [startingAt(map, keyspace, start)]
+    starts?.map((each) => startingAt(map, keyspace, each)) ??
+    map.list(keyspace).filter(differs).slice(0, OWNERSHIP_BATCH_MAX)
   touched.forEach(checkNoTransfer)
   const puts = touched
     .filter(differs)

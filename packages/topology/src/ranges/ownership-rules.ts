@@ -48,6 +48,8 @@ export interface OwnershipContext {
   readonly stamp: Timestamp
   /** The first of the unused ids that new ranges get, one after the other. */
   readonly nextRangeId: RangeId
+  /** Default: the newest. */
+  readonly clusterVersion?: number
   /** The tombstone of the keyspace, if its name was ever deleted. The transaction must check that it is unchanged. */
   readonly deleted?: DeletedKeyspace | undefined
   /** The shards in the owner's page of this generation. Undefined: that page is not known. */

@@ -39,6 +39,9 @@ import { keepingResidency, setResidency } from './residency-changes.ts'
 import type { SetResidencyCommand } from './residency-changes.ts'
 import { mergeShards } from '../pages/shard-merge.ts'
 import type { MergeShardsCommand } from '../pages/shard-merge.ts'
+import { SAFE_DEFAULTS_VERSION } from '../release.ts'
+import { statedPolicy } from './takeover-policy.ts'
+import type { TakeoverPolicy } from './takeover-policy.ts'
 import { generation } from '../token.ts'
 
 export interface Assignment {
@@ -55,7 +58,8 @@ export interface CreateKeyspaceCommand extends OnKeyspace {
   readonly owner: RegionId
   readonly standbys: readonly RegionId[]
   /** All ranges of the keyspace inherit it. The pool never changes. */
-  readonly placement?: Pick<RangeDescriptor, 'pool' | 'replicas' | 'integerKeys' | 'keyspaceResidency'>
+  readonly placement?: Pick<RangeDescriptor, 'pool' | 'replicas' | 'integerKeys' | 'keyspaceResidency'> &
+    Partial<TakeoverPolicy>
 }
 
 export interface AssignCommand extends OnRanges {
@@ -160,6 +164,8 @@ function createKeyspace(map: RangeMap, command: CreateKeyspaceCommand, context: 
     refuse('RANGE_BUSY', message, { keyspace })
   }
   checkRegions(owner, standbys)
+  // Until the upgrade is finalized, every server creates what those of 0.8.0 do.
+  const { clusterVersion = SAFE_DEFAULTS_VERSION } = context
   const range: RangeDescriptor = {
     rangeId: context.nextRangeId,
     keyspace,
@@ -168,8 +174,7 @@ function createKeyspace(map: RangeMap, command: CreateKeyspaceCommand, context: 
     standbys: [...standbys],
     generation: following(context.deleted?.generation ?? generation(0)),
     status: 'vacant',
-    failover: 'auto',
-    budgetMs: 0,
+    ...statedPolicy(clusterVersion < SAFE_DEFAULTS_VERSION ? { failover: 'auto' } : {}),
     ...command.placement,
     operation: context.operation,
     stamp: context.stamp,

@@ -30,8 +30,9 @@ export type RangeStatus = (typeof RANGE_STATUSES)[number]
 
 /**
  * Who may give the range of a silent owner to another region.
- * - `auto`: the failover controller, once the owner has been silent for so long that its region lease has surely ended.
- * - `manual`: only a person. So the owner may go on writing for `budgetMs` after its last renewal of that lease.
+ * - `auto`: the failover controller, once the owner has been silent for so long that its region lease has surely ended,
+ *   and only if the standby is in step or within the stated loss.
+ * - `manual`, the default: only a person. So the owner may go on writing for `budgetMs` after its last renewal of that lease.
  */
 export const FAILOVER_POLICIES = ['auto', 'manual'] as const
 export type FailoverPolicy = (typeof FAILOVER_POLICIES)[number]

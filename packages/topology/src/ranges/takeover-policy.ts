@@ -61,3 +61,8 @@ export function parseMaxLag(text: string): MaxLag {
   if (complaint !== undefined) throw new MeridianError('INVALID_ARGUMENT', complaint)
   return ms
 }
+
+/** What a person is told when the ranges of a lost region wait for a decision. */
+export const failoverAdvice = (region: string): string =>
+  `a takeover can lose acknowledged writes, so a person decides. Wait for ${region}, or see the cost and accept it with: ` +
+  `meridian region failover ${region}`

@@ -111,6 +111,7 @@ const nodes = new RecordCodec<NodeRecord>(
     refused: optional(text()),
     version: optional(text()),
     format: optional(integer()),
+    shortenedTo: optional(counter()),
     schemas: optional(
       list(object<KeyspaceSchema>({ keyspace: text(keyspaceName), version: integer(), digest: text() })),
     ),

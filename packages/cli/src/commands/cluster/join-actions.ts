@@ -13,10 +13,12 @@ import type { JoinActions, JoinFacts } from '@meridian/operations/setup'
 import { formatAddress } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
 import { counted, MeridianError } from '@meridian/topology'
+import type { PoolName, RangeDescriptor } from '@meridian/topology'
 import { operationContext } from '../../change/operation-context.ts'
 import { connect } from '../../connection/connection.ts'
 import { FOLLOWED, STATE } from '../../paths.ts'
 import { printable } from '../../print/printable.ts'
+import { policySentence } from '../../print/ranges.ts'
 import type { CommandContext } from '../../program/program.ts'
 import type { Outcome } from '../postgres/adopt-steps.ts'
 import { agentOf, until } from '../postgres/open-keyspace.ts'
@@ -161,6 +163,9 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
       ...(replaces && !witness
         ? [`If another region has taken its tenants over, bring them back with: meridian region return ${region}`]
         : []),
+      ...(database === undefined
+        ? []
+        : takeoverLines((await following()).router.map.global.ranges.list(), database.pool)),
       ...(service?.lines ?? []),
       ...contextLines,
     ]
@@ -171,6 +176,20 @@ export function joinRun(command: CommandContext, joining: Joining, options: Furt
     }
   }
   return { actions, outcome, [Symbol.asyncDispose]: () => opened.disposeAsync() }
+}
+
+/** Who takes over for a lost region, in each keyspace of the pool that has a standby. */
+function takeoverLines(ranges: readonly RangeDescriptor[], pool: PoolName): string[] {
+  const copied = ranges.filter((range) => range.pool === pool && range.standbys.length > 0)
+  return [...Map.groupBy(copied, ({ keyspace }) => keyspace)].flatMap(([keyspace, own]) => [
+    ...new Set(own.map((range) => `If a region of ${keyspace} is lost, ${policySentence(range)}.`)),
+    ...(own.some(({ failover }) => failover === 'manual')
+      ? [
+          `For automatic takeovers that lose at most 30 s of writes: meridian range policy ${keyspace} --max-lag 30s`,
+          `In synchronous mode they lose none: meridian range policy ${keyspace} --failover auto`,
+        ]
+      : []),
+  ])
 }
 
 /**

@@ -17,6 +17,7 @@ import {
   operationId,
   rangeId,
   restoreFloor,
+  statedPolicy,
 } from '@meridian/topology'
 import type { Incarnation, RangeDescriptor, RegionId } from '@meridian/topology'
 import { callOptions } from '../../change/range-results.ts'
@@ -107,8 +108,7 @@ const wholeRange = (
   standbys: [],
   generation: generation(restoreFloor(of) + 1n),
   status: 'active',
-  failover: 'auto',
-  budgetMs: 0,
+  ...statedPolicy({}),
   operation: operationId(`restore-${of}`),
   stamp: ZERO_TIMESTAMP,
 })

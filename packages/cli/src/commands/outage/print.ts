@@ -1,5 +1,5 @@
 import type { Outage } from '@meridian/protocol'
-import { counted, formatMs, formatTenant } from '@meridian/topology'
+import { counted, failoverAdvice, formatMs, formatTenant } from '@meridian/topology'
 import type { OutageReport, TenantOutcome } from './report.ts'
 import { printable } from '../../print/printable.ts'
 import { tableLines } from '../../print/table.ts'
@@ -70,6 +70,7 @@ export function outageSummary(report: OutageReport): string[] {
     `${keyspace}: ${cause}, ${ongoing ? 'since' : 'at'} ${timeText(report.sinceWallMs)}${ongoing ? '' : '. It is back'}`,
     `${counted(rangesTaken, 'range')} taken over, ${rangesStayed} not. Longest pause: ${longestPauseText(report)}`,
     `Lost transactions: ${lostTransactions ?? `unknown. ${lostUnknown}`}`,
+    ...(report.needsPerson === true ? [`Not taken over: ${failoverAdvice(report.region)}`] : []),
     ...report.gaps.map((gap) => `Tenants may be missing: ${gap}`),
   ].map((line) => printable(line))
 }

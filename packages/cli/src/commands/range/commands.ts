@@ -1,9 +1,17 @@
 import type { Command } from 'commander'
 import { Option } from 'commander'
 import { fromWireRange, OwnershipServiceDefinition } from '@meridian/protocol'
-import { evenBounds, keyBytes, keyspaceName, MeridianError, SHARDS_PER_PAGE_MAX } from '@meridian/topology'
+import {
+  evenBounds,
+  keyBytes,
+  keyspaceName,
+  MeridianError,
+  rangeContains,
+  SHARDS_PER_PAGE_MAX,
+} from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
+import { operationContext } from '../../change/operation-context.ts'
 import { connect } from '../../connection/connection.ts'
 import { meantKeys } from '../../input/integer-keys.ts'
 import { boundsOf, gathered, hexOption, textOption } from './key-bounds.ts'
@@ -14,6 +22,7 @@ import { operationOption } from '../../change/mutation.ts'
 import type { MutationOptions } from '../../change/mutation.ts'
 import { checkedRangeJson, lostNotes, rangeLines } from '../../print/ranges.ts'
 import { contextOf } from '../../program/program.ts'
+import type { CommandContext } from '../../program/program.ts'
 import { addRangeAssign } from './assign.ts'
 import { addRangeMerge, addRangeSplit } from './bounds.ts'
 import { addRangeMarkLost } from './mark-lost.ts'
@@ -93,10 +102,28 @@ function addLookup(group: Command): void {
   withExamples(command, 'meridian range lookup cities/FR/2988507')
 }
 
+/** A region that has lost its etcd has lost only the shards of a PostgreSQL range. @returns false if this is another range */
+async function reopenIfLost(context: CommandContext, { keyspace, key }: KeyPath): Promise<boolean> {
+  await using connection = await connect(context, { need: 'regions' })
+  const { ranges, lost } = await connection.client.control.list(keyspace, false, callOptions(context))
+  const range = ranges.find((each) => rangeContains(each, key))
+  if (range?.pool === undefined || lost?.has(range.rangeId) !== true) return false
+  const { reopenRanges } = await import('@meridian/operations')
+  await reopenRanges(range.owner, [range.pool], operationContext(context, connection.client))
+  context.terminal.show(
+    () => ({ reopened: range.owner }),
+    () => [`${range.owner} serves ${keyspace} again`],
+  )
+  return true
+}
+
 function addOpen(group: Command): void {
   const command = group
     .command('open')
-    .description('Open a vacant range in its owner region, with one or several shards. It accepts writes from then on.')
+    .summary('Open a vacant range in its owner region, with one or several shards. It accepts writes from then on.')
+    .description(
+      'Opens a vacant range in its owner region, with one or several shards. It accepts writes from then on. If the region of a PostgreSQL range has lost its etcd, this opens its ranges again with the rows of its database.',
+    )
     .argument('<keyspace/key>', 'a key of the range', parseKeyPath)
     .addOption(
       new Option(
@@ -123,6 +150,7 @@ function addOpen(group: Command): void {
         options.shardsAt === undefined
           ? []
           : await meantKeys(contextOf(self), path.keyspace, boundsOf(options.shardsAt))
+      if (given.length === 0 && (await reopenIfLost(contextOf(self), path))) return
       await changeRange(self, options, path, 'the range is open already', (control, operation, call, range) => {
         const even = options.shards === undefined ? [] : evenBounds(range, options.shards)
         const shardBounds = [...typed, ...(options.hex ?? []), ...(options.text ?? []), ...even]

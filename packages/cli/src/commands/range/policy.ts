@@ -1,4 +1,4 @@
-import { durationMs, FAILOVER_POLICIES, keyspaceName, MeridianError, parseMaxLag } from '@meridian/topology'
+import { durationMs, FAILOVER_POLICIES, formatMs, keyspaceName, MeridianError, parseMaxLag } from '@meridian/topology'
 import type { FailoverPolicy, Generation, KeyspaceName, MaxLag, RegionId } from '@meridian/topology'
 import { Option } from 'commander'
 import type { Command } from 'commander'
@@ -80,6 +80,10 @@ export function addRangePolicy(group: Command): void {
             ? [`${scope.keyspace}: ${policySentence(range)}`]
             : [...rangeLines([range], terminal.layout), policySentence(range)],
       )
+      if (range.heldMs !== undefined)
+        terminal.note(
+          `A node of an owner has not shortened its lease yet. Until it does, takeovers wait for the old budget of ${formatMs(range.heldMs)}.`,
+        )
     })
   withExamples(
     command,

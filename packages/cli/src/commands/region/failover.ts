@@ -14,6 +14,7 @@ import { isFree, plannedLines, plannedOf } from '../../print/planned.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { callOptions } from '../../change/range-results.ts'
+import { costLines, tenantLines } from './failover-cost.ts'
 import { candidateLines, takesJson } from './print-candidates.ts'
 
 interface FailoverOptions {
@@ -30,14 +31,14 @@ export function addRegionFailover(group: Command): void {
     .command('failover')
     .summary('Take over the ranges of a lost region by hand.')
     .description(
-      'Ends the lease of a region that was not declared lost automatically, then gives each range to the standby with the most writes. ' +
+      'Says what a failover will cost and asks. Then it ends the lease of the region, and gives each range to the standby with the most writes. ' +
         'Writes that this standby has not copied are lost; the old region keeps these writes in quarantine when it ' +
         'returns. Two regions have to confirm that none of its processes answers. Exits with 6 when ranges are left.',
     )
     .argument('<region>', 'the lost region', regionId)
     .option('--dry-run', 'only show the standbys of each range, where it would go, and what prevents it')
     .option('--to <region>', 'give this standby all ranges that it copies, even if another has more writes', regionId)
-    .option('--powered-off', 'you confirm that nothing in the region runs: do not wait for its lease')
+    .option('--powered-off', 'you confirm that nothing in the region runs: do not wait for its lease or budget')
     .option('--even-stranded', 'proceed even if no region can take some of the ranges')
     .option('--even-alive', 'proceed even if the region may still run; has no effect with --powered-off')
     .option('--yes', 'do not ask to type the name of the region')
@@ -56,11 +57,12 @@ export function addRegionFailover(group: Command): void {
 
 async function failover(
   context: CommandContext,
-  { operations }: MeridianClient,
+  client: MeridianClient,
   region: RegionId,
   options: FailoverOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = context
+  const { operations } = client
   const { poweredOff = false, evenStranded = false, evenAlive = false, to } = options
   const { reason } = context.options
   const ask = (dryRun: boolean): Promise<FailOverRegionResponse> =>
@@ -74,9 +76,12 @@ async function failover(
   const plan = plannedOf(takes)
   if (to !== undefined && candidates.length === 0 && plan.some(({ target }) => target !== undefined))
     throw new MeridianError('VERSION_MISMATCH', 'the server is too old for --to. Upgrade it, or leave out --to')
+  const tenants = terminal.json ? [] : await tenantLines(context, client, region, plan)
+  const cost = costLines(region, plan, context.now().getTime())
   const planLines = (): string[] => [
     ...plannedLines(plan, terminal.layout),
     ...candidateLines(plan, candidates, terminal.layout),
+    ...(tenants.length + cost.length > 0 ? ['', ...tenants, ...cost] : []),
   ]
   if (options.dryRun === true) {
     terminal.show(() => ({ takes: takesJson(plan, candidates), refusal: refusal || null }), planLines)
@@ -86,7 +91,9 @@ async function failover(
   }
   if (refusal !== '') throw new MeridianError('REGION_BUSY', refusal)
   if (!terminal.json) terminal.printAll([...planLines(), ''])
-  const wait = poweredOff ? 'The takeover does not wait for its lease.' : 'The takeover waits for its lease to end.'
+  const wait = poweredOff
+    ? 'The takeover does not wait for its lease.'
+    : 'The takeover waits for its lease and its budget to end.'
   const question = `${region} loses ${counted(plan.length, 'range')} and all writes that the chosen standbys have not copied. ${wait}`
   await confirm(context, options.yes ?? false, question, region)
 

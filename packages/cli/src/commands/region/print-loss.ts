@@ -11,7 +11,11 @@ import type { Cell, Layout } from '../../print/table.ts'
 const RANGE_ROWS_MAX = 60
 
 /** Whether another region takes the range over by itself. */
-export const isInherited = ({ target, byHand }: RangeLoss): boolean => target !== '' && !byHand
+const isInherited = ({ target, byHand }: RangeLoss): boolean => target !== '' && !byHand
+
+/** Whether a standby gets the range: by itself, or by hand if the policy is manual. */
+export const followsPolicy = ({ target, byHand, range }: RangeLoss): boolean =>
+  target !== '' && (!byHand || range?.failover === 'manual')
 
 export function regionLossJson(region: RegionId, loss: PredictRegionLossResponse) {
   const { brake, ranges, ...rest } = loss
@@ -97,9 +101,10 @@ function lackText({ lagEntries, lagMs, synchronous }: RangeLoss): string {
   return lagMs === undefined ? String(lagEntries ?? 'unknown') : formatMs(lagMs)
 }
 
-function targetCell({ target, byHand }: RangeLoss): Cell {
+function targetCell(loss: RangeLoss): Cell {
+  const { target, byHand } = loss
   if (target === '') return { text: 'nowhere', tone: 'bad' }
-  return byHand ? { text: `${printable(target)}, by hand`, tone: 'bad' } : { text: printable(target), tone: 'good' }
+  return { text: `${printable(target)}${byHand ? ', by hand' : ''}`, tone: followsPolicy(loss) ? 'good' : 'bad' }
 }
 
 function summaryOf(
@@ -119,8 +124,11 @@ function summaryOf(
   return [
     {
       text: `${region} owns ${counted(ranges.length, 'range')}: ${inherited} would be taken over by itself, ${stays} not`,
-      isBad: stays > 0,
+      isBad: !ranges.every(followsPolicy),
     },
+    ...(ranges.some(({ byHand }) => byHand)
+      ? [{ text: `a person would decide, with: meridian region failover ${region}`, isBad: false }]
+      : []),
     ...(brake === '' ? [] : [{ text: `nothing would be taken over: ${brake}`, isBad: true }]),
     ...troubleLines(ranges).map((text) => ({ text, isBad: true })),
     ...(brake === '' && inherited > 0
@@ -136,7 +144,7 @@ function summaryOf(
       ? []
       : [
           {
-            text: `the copies are up to ${formatMs(Math.max(...lags))} behind; a region that is only cut off also writes until its lease ends`,
+            text: `the copies are up to ${formatMs(Math.max(...lags))} behind; a region that is only cut off also writes until its lease or budget ends`,
             isBad: false,
           },
         ]),

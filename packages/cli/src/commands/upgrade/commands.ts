@@ -1,4 +1,9 @@
+import type { PolicyChange } from '@meridian/protocol'
+import { counted, parseMaxLag, statedPolicy } from '@meridian/topology'
+import type { MaxLag } from '@meridian/topology'
 import type { Command } from 'commander'
+import { printable } from '../../print/printable.ts'
+import { policySentence } from '../../print/ranges.ts'
 import { withExamples } from '../../program/command-help.ts'
 import { connect } from '../../connection/connection.ts'
 import { upgradeLines } from './print-releases.ts'
@@ -39,6 +44,19 @@ function addStatus(group: Command): void {
   withExamples(command, 'meridian upgrade status', 'meridian upgrade status --json')
 }
 
+function policyChangeLines(
+  { keyspace, ranges, failover, budgetMs, maxLagMs, anyLag }: PolicyChange,
+  dryRun: boolean,
+): string[] {
+  const isManual = failover === 'manual'
+  const policy = statedPolicy({ budgetMs, maxLag: isManual ? undefined : anyLag === true ? 'any' : maxLagMs })
+  const keep = dryRun ? 'add --max-lag 30s or --max-lag any' : `meridian range policy ${keyspace} --max-lag 30s, or any`
+  return [
+    `${keyspace}, ${counted(ranges, 'range')}: from ${dryRun ? 'then' : 'now'} on ${policySentence(policy)}`,
+    ...(isManual ? [`  For automatic takeovers, which can lose acknowledged writes: ${keep}`] : []),
+  ].map((line) => printable(line))
+}
+
 function addFinalize(group: Command): void {
   const command = group
     .command('finalize')
@@ -48,17 +66,24 @@ function addFinalize(group: Command): void {
         'cannot come back. Refused while an older process is registered, running or not.',
     )
     .option('--dry-run', 'say what would change, and change nothing')
-    .action(async (options: { dryRun?: boolean }, self: Command) => {
+    .option(
+      '--max-lag <duration>',
+      'from 0.8.0: keep automatic takeovers that lose at most so much: 15s or more, or "any"',
+      parseMaxLag,
+    )
+    .action(async (options: { dryRun?: boolean; maxLag?: MaxLag }, self: Command) => {
       const context = contextOf(self)
       const dryRun = options.dryRun ?? false
       await using connection = await connect(context, { need: 'nothing' })
-      const { before, after } = await connection.client.operations.finalizeUpgrade(dryRun, callOptions(context))
+      const call = { ...callOptions(context), maxLagMs: options.maxLag }
+      const { before, after, policies } = await connection.client.operations.finalizeUpgrade(dryRun, call)
       context.terminal.show(
-        () => ({ before, after, dryRun }),
+        () => ({ before, after, dryRun, ...(policies.length > 0 && { policies }) }),
         () => [
           before === after
             ? `the cluster version is ${before} already`
             : `cluster version: ${before} -> ${after}${dryRun ? ' (not changed)' : ''}`,
+          ...policies.flatMap((change) => policyChangeLines(change, dryRun)),
         ],
       )
     })

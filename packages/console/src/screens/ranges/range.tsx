@@ -106,8 +106,11 @@ function Details({
               // The regions that may store the range's tenants.
               Residency: range.residency === undefined ? 'any region' : `only ${range.residency.allowed.join(', ')}`,
               Failover: range.failover === 'manual' ? 'by hand' : 'automatic',
-              // A standby that lags more than this does not take over automatically.
-              'Largest lag for a takeover': range.maxLagMs !== undefined && duration(range.maxLagMs),
+              'Writes without the global tier for': Number(range.budgetMs) > 0 && duration(Number(range.budgetMs)),
+              // A standby that may lack more than this does not take over automatically.
+              'Largest loss of a takeover':
+                range.failover === 'auto' &&
+                (range.maxLagMs === undefined ? (range.anyLag === true ? 'any' : 'none') : duration(range.maxLagMs)),
               'Replicas in each region': range.replicas || 'default',
               // The regions that take the place of a lost standby.
               'Replacement regions': range.spares.join(', '),

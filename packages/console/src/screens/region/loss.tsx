@@ -74,7 +74,13 @@ function LossSummary({
       </Notice>
     )
   if (stranded > 0) return <Notice tone="bad" title={`${counted(stranded, 'range')} would stay unavailable.`} />
-  if (byHand > 0) return <Notice tone="warn" title={`${counted(byHand, 'range')} would wait for a failover by hand.`} />
+  if (byHand > 0)
+    return (
+      <Notice tone="warn" title={`${counted(byHand, 'range')} would wait for a failover by hand.`}>
+        <code>meridian region failover</code> says what that costs, and <code>meridian range policy</code> allows
+        automatic takeovers.
+      </Notice>
+    )
   if (groups.some(({ trouble }) => trouble)) return <Notice tone="warn" title="A standby may lack many writes." />
   return (
     <Notice tone="good" title="Every range has a standby that can take over.">

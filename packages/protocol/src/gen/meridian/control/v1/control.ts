@@ -35,7 +35,11 @@ export interface CreateKeyspaceRequest {
     | AllowedRegions
     | undefined;
   /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
-  validateOnly?: boolean | undefined;
+  validateOnly?:
+    | boolean
+    | undefined;
+  /** Automatic takeovers may lose so much, from 15000 on. 0: any amount. Absent: a person decides. */
+  maxLagMs?: number | undefined;
 }
 
 export interface AllowedRegions {
@@ -527,6 +531,7 @@ function createBaseCreateKeyspaceRequest(): CreateKeyspaceRequest {
     pool: undefined,
     residency: undefined,
     validateOnly: undefined,
+    maxLagMs: undefined,
   };
 }
 
@@ -552,6 +557,9 @@ export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
     }
     if (message.validateOnly !== undefined) {
       writer.uint32(56).bool(message.validateOnly);
+    }
+    if (message.maxLagMs !== undefined) {
+      writer.uint32(64).uint32(message.maxLagMs);
     }
     return writer;
   },
@@ -623,6 +631,14 @@ export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
             }
 
             message.validateOnly = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.maxLagMs = reader.uint32();
             continue;
           }
         }

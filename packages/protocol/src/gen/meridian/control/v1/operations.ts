@@ -94,7 +94,15 @@ export interface PlannedTransfer {
     | number
     | undefined;
   /** The lag is known neither in entries nor in time. */
-  lagUnknown?: boolean | undefined;
+  lagUnknown?:
+    | boolean
+    | undefined;
+  /** Of a failover: the acknowledged writes of at most so many ms will be missing. Absent: not known. */
+  lossMs?:
+    | number
+    | undefined;
+  /** Of a failover: the owner may still write for so long, and the takeover waits for that, ms. */
+  writesForMs?: number | undefined;
 }
 
 export interface ListOperationsRequest {
@@ -462,7 +470,11 @@ export interface SetRangePolicyResponse {
     | Range
     | undefined;
   /** With `whole_keyspace`: how many ranges have the policy now. */
-  rangeCount?: number | undefined;
+  rangeCount?:
+    | number
+    | undefined;
+  /** A node of an owner has not shortened its lease yet. Until it does, takeovers wait for the old budget, which is so long. */
+  heldMs?: number | undefined;
 }
 
 export interface DrainNodeRequest {
@@ -1182,6 +1194,8 @@ function createBasePlannedTransfer(): PlannedTransfer {
     remarks: [],
     lagMs: undefined,
     lagUnknown: undefined,
+    lossMs: undefined,
+    writesForMs: undefined,
   };
 }
 
@@ -1219,6 +1233,12 @@ export const PlannedTransfer: MessageFns<PlannedTransfer> = {
     }
     if (message.lagUnknown !== undefined) {
       writer.uint32(80).bool(message.lagUnknown);
+    }
+    if (message.lossMs !== undefined) {
+      writer.uint32(89).double(message.lossMs);
+    }
+    if (message.writesForMs !== undefined) {
+      writer.uint32(97).double(message.writesForMs);
     }
     return writer;
   },
@@ -1314,6 +1334,22 @@ export const PlannedTransfer: MessageFns<PlannedTransfer> = {
             }
 
             message.lagUnknown = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 89) {
+              break;
+            }
+
+            message.lossMs = reader.double();
+            continue;
+          }
+          case 12: {
+            if (tag !== 97) {
+              break;
+            }
+
+            message.writesForMs = reader.double();
             continue;
           }
         }
@@ -4470,7 +4506,7 @@ export const SetRangePolicyRequest: MessageFns<SetRangePolicyRequest> = {
 };
 
 function createBaseSetRangePolicyResponse(): SetRangePolicyResponse {
-  return { range: undefined, rangeCount: undefined };
+  return { range: undefined, rangeCount: undefined, heldMs: undefined };
 }
 
 export const SetRangePolicyResponse: MessageFns<SetRangePolicyResponse> = {
@@ -4480,6 +4516,9 @@ export const SetRangePolicyResponse: MessageFns<SetRangePolicyResponse> = {
     }
     if (message.rangeCount !== undefined) {
       writer.uint32(16).uint32(message.rangeCount);
+    }
+    if (message.heldMs !== undefined) {
+      writer.uint32(24).uint32(message.heldMs);
     }
     return writer;
   },
@@ -4511,6 +4550,14 @@ export const SetRangePolicyResponse: MessageFns<SetRangePolicyResponse> = {
             }
 
             message.rangeCount = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.heldMs = reader.uint32();
             continue;
           }
         }

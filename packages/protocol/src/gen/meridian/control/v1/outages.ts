@@ -21,6 +21,8 @@ export interface Outage {
   cause: string;
   /** Ranges that the region still owns while the outage lasts. Their tenants cannot write, unless they `may_write`. */
   rangesStopped: number;
+  /** Ranges of the region stay until it is back, or a person fails it over. */
+  needsPerson?: boolean | undefined;
 }
 
 export interface ListOutagesRequest {
@@ -114,7 +116,7 @@ export interface HitTenant {
   /** No database tells the tenants of this range. The entry stands for all of them, and `tenant` is the lowest possible one. */
   wholeRange: boolean;
   rangeId: number;
-  /** With "stopped": its lease is endless, so it does write if its database has kept running. No server can tell that. */
+  /** With "stopped": its lease is endless or its budget has not ended, so it does write if its database has kept running. No server can tell that. */
   mayWrite?: boolean | undefined;
 }
 
@@ -183,7 +185,16 @@ export interface DropLostResponse {
 }
 
 function createBaseOutage(): Outage {
-  return { keyspace: "", region: "", term: 0, ongoing: false, sinceWallMs: 0, cause: "", rangesStopped: 0 };
+  return {
+    keyspace: "",
+    region: "",
+    term: 0,
+    ongoing: false,
+    sinceWallMs: 0,
+    cause: "",
+    rangesStopped: 0,
+    needsPerson: undefined,
+  };
 }
 
 export const Outage: MessageFns<Outage> = {
@@ -208,6 +219,9 @@ export const Outage: MessageFns<Outage> = {
     }
     if (message.rangesStopped !== 0) {
       writer.uint32(56).uint32(message.rangesStopped);
+    }
+    if (message.needsPerson !== undefined) {
+      writer.uint32(64).bool(message.needsPerson);
     }
     return writer;
   },
@@ -279,6 +293,14 @@ export const Outage: MessageFns<Outage> = {
             }
 
             message.rangesStopped = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.needsPerson = reader.bool();
             continue;
           }
         }

@@ -31,11 +31,28 @@ export interface GetUpgradeResponse {
 export interface FinalizeUpgradeRequest {
   /** Check and change nothing. */
   dryRun: boolean;
+  /**
+   * At cluster version 8, automatic ranges without a limit or synchronous mode become manual. With this, they stay automatic
+   * and may lose so much, from 15000 on. 0: any amount.
+   */
+  maxLagMs?: number | undefined;
 }
 
 export interface FinalizeUpgradeResponse {
   before: number;
   after: number;
+  /** The ranges that get another failover policy. */
+  policies: PolicyChange[];
+}
+
+/** The new policy of so many ranges of a keyspace. Its fields are those of a range. */
+export interface PolicyChange {
+  keyspace: string;
+  ranges: number;
+  failover: string;
+  budgetMs: number;
+  maxLagMs?: number | undefined;
+  anyLag?: boolean | undefined;
 }
 
 function createBaseProcessRelease(): ProcessRelease {
@@ -232,13 +249,16 @@ export const GetUpgradeResponse: MessageFns<GetUpgradeResponse> = {
 };
 
 function createBaseFinalizeUpgradeRequest(): FinalizeUpgradeRequest {
-  return { dryRun: false };
+  return { dryRun: false, maxLagMs: undefined };
 }
 
 export const FinalizeUpgradeRequest: MessageFns<FinalizeUpgradeRequest> = {
   encode(message: FinalizeUpgradeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.dryRun !== false) {
       writer.uint32(8).bool(message.dryRun);
+    }
+    if (message.maxLagMs !== undefined) {
+      writer.uint32(16).uint32(message.maxLagMs);
     }
     return writer;
   },
@@ -264,6 +284,14 @@ export const FinalizeUpgradeRequest: MessageFns<FinalizeUpgradeRequest> = {
             message.dryRun = reader.bool();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.maxLagMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -278,7 +306,7 @@ export const FinalizeUpgradeRequest: MessageFns<FinalizeUpgradeRequest> = {
 };
 
 function createBaseFinalizeUpgradeResponse(): FinalizeUpgradeResponse {
-  return { before: 0, after: 0 };
+  return { before: 0, after: 0, policies: [] };
 }
 
 export const FinalizeUpgradeResponse: MessageFns<FinalizeUpgradeResponse> = {
@@ -288,6 +316,9 @@ export const FinalizeUpgradeResponse: MessageFns<FinalizeUpgradeResponse> = {
     }
     if (message.after !== 0) {
       writer.uint32(16).uint32(message.after);
+    }
+    for (const v of message.policies) {
+      PolicyChange.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -319,6 +350,115 @@ export const FinalizeUpgradeResponse: MessageFns<FinalizeUpgradeResponse> = {
             }
 
             message.after = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.policies.push(PolicyChange.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePolicyChange(): PolicyChange {
+  return { keyspace: "", ranges: 0, failover: "", budgetMs: 0, maxLagMs: undefined, anyLag: undefined };
+}
+
+export const PolicyChange: MessageFns<PolicyChange> = {
+  encode(message: PolicyChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.ranges !== 0) {
+      writer.uint32(16).uint32(message.ranges);
+    }
+    if (message.failover !== "") {
+      writer.uint32(26).string(message.failover);
+    }
+    if (message.budgetMs !== 0) {
+      writer.uint32(32).uint32(message.budgetMs);
+    }
+    if (message.maxLagMs !== undefined) {
+      writer.uint32(40).uint32(message.maxLagMs);
+    }
+    if (message.anyLag !== undefined) {
+      writer.uint32(48).bool(message.anyLag);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PolicyChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePolicyChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ranges = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.failover = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.budgetMs = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.maxLagMs = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.anyLag = reader.bool();
             continue;
           }
         }

@@ -71,6 +71,8 @@ export interface NodeLabel {
 
 export interface RegisterNodeResponse {
   nodeEpoch: bigint;
+  /** The highest `shortened_to` of the region's nodes. A node that reports one takes no budget from an older view than this. */
+  budgetFloor?: bigint | undefined;
 }
 
 export interface RenewNodeRequest {
@@ -90,7 +92,14 @@ export interface RenewNodeRequest {
    * The node relies on the lease of this renewal for nothing: tokens alone keep its reads and writes correct, also while another
    * node leads its shards. If it then refuses connections, its shards get new leaders without a wait.
    */
-  forgoesLease?: boolean | undefined;
+  forgoesLease?:
+    | boolean
+    | undefined;
+  /**
+   * The last `lowered_revision` at which the node has cut all its region leases to `remaining_ms`. From then on it takes no longer
+   * lease from an older view. Optional: without it, takeovers wait until the old budget has run out.
+   */
+  shortenedTo?: bigint | undefined;
 }
 
 export interface RenewNodeResponse {
@@ -141,6 +150,12 @@ export interface ConfirmRangesResponse {
   remainingMs: number;
   /** The pairs that the global tier still showed as owned by this region, at or after the renewal behind the lease. */
   confirmed: RangeGeneration[];
+  /** The revision of the global tier by which the server has answered. From cluster version 8 on. */
+  viewRevision?:
+    | bigint
+    | undefined;
+  /** The revision at which a budget was last lowered, while anybody still waits for the old one. */
+  loweredRevision?: bigint | undefined;
 }
 
 export interface WatchAssignmentsRequest {
@@ -664,7 +679,7 @@ export const NodeLabel: MessageFns<NodeLabel> = {
 };
 
 function createBaseRegisterNodeResponse(): RegisterNodeResponse {
-  return { nodeEpoch: 0n };
+  return { nodeEpoch: 0n, budgetFloor: undefined };
 }
 
 export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
@@ -674,6 +689,12 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
         throw new globalThis.Error("value provided for field message.nodeEpoch of type uint64 too large");
       }
       writer.uint32(8).uint64(message.nodeEpoch);
+    }
+    if (message.budgetFloor !== undefined) {
+      if (BigInt.asUintN(64, message.budgetFloor) !== message.budgetFloor) {
+        throw new globalThis.Error("value provided for field message.budgetFloor of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.budgetFloor);
     }
     return writer;
   },
@@ -699,6 +720,14 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
             message.nodeEpoch = reader.uint64() as bigint;
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.budgetFloor = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -713,7 +742,15 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
 };
 
 function createBaseRenewNodeRequest(): RenewNodeRequest {
-  return { nodeId: "", nodeEpoch: 0n, appliedRevision: 0n, ranges: [], schemas: undefined, forgoesLease: undefined };
+  return {
+    nodeId: "",
+    nodeEpoch: 0n,
+    appliedRevision: 0n,
+    ranges: [],
+    schemas: undefined,
+    forgoesLease: undefined,
+    shortenedTo: undefined,
+  };
 }
 
 export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
@@ -741,6 +778,12 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
     }
     if (message.forgoesLease !== undefined) {
       writer.uint32(48).bool(message.forgoesLease);
+    }
+    if (message.shortenedTo !== undefined) {
+      if (BigInt.asUintN(64, message.shortenedTo) !== message.shortenedTo) {
+        throw new globalThis.Error("value provided for field message.shortenedTo of type uint64 too large");
+      }
+      writer.uint32(56).uint64(message.shortenedTo);
     }
     return writer;
   },
@@ -804,6 +847,14 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
             }
 
             message.forgoesLease = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.shortenedTo = reader.uint64() as bigint;
             continue;
           }
         }
@@ -1150,7 +1201,7 @@ export const ConfirmRangesRequest: MessageFns<ConfirmRangesRequest> = {
 };
 
 function createBaseConfirmRangesResponse(): ConfirmRangesResponse {
-  return { remainingMs: 0, confirmed: [] };
+  return { remainingMs: 0, confirmed: [], viewRevision: undefined, loweredRevision: undefined };
 }
 
 export const ConfirmRangesResponse: MessageFns<ConfirmRangesResponse> = {
@@ -1160,6 +1211,18 @@ export const ConfirmRangesResponse: MessageFns<ConfirmRangesResponse> = {
     }
     for (const v of message.confirmed) {
       RangeGeneration.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.viewRevision !== undefined) {
+      if (BigInt.asUintN(64, message.viewRevision) !== message.viewRevision) {
+        throw new globalThis.Error("value provided for field message.viewRevision of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.viewRevision);
+    }
+    if (message.loweredRevision !== undefined) {
+      if (BigInt.asUintN(64, message.loweredRevision) !== message.loweredRevision) {
+        throw new globalThis.Error("value provided for field message.loweredRevision of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.loweredRevision);
     }
     return writer;
   },
@@ -1191,6 +1254,22 @@ export const ConfirmRangesResponse: MessageFns<ConfirmRangesResponse> = {
             }
 
             message.confirmed.push(RangeGeneration.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.viewRevision = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.loweredRevision = reader.uint64() as bigint;
             continue;
           }
         }
