@@ -77,7 +77,23 @@ begin
   if is_first then
     perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
     if meridian.stays_for_tenant(relation) then perform set_config('meridian.tentative', 'on', true);
-    else perform meridian.admit('0'::bigint); end if;
+    else
+      perform meridian.admit('0'::bigint);
+      -- The commit of a proxy's session waits for the readers. Meridian's own sessions do that themselves where they must.
+      obstacle := meridian.global_obstacle(current_setting('meridian.watched', true) is distinct from 'on'
+        and current_setting('application_name') not like 'meridian%' and (current_setting('meridian.migrating', true) = 'on') is not true);
+      if obstacle = 'direct' then
+        raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: global rows of %s can only be written through a proxy, because other regions read them', relation), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: direct-global-write.',
+      hint = 'Connect through a proxy.';
+      elsif obstacle is not null and (current_setting('meridian.migrating', true) = 'on') is not true then
+        raise exception using errcode = case when meridian.would_be_caught('57P03') then 'P0004' else '57P03' end,
+      message = pg_catalog.concat('meridian: global writes wait for a region that does not confirm them', case when meridian.would_be_caught('57P03') then pg_catalog.format(' (SQLSTATE %s)', '57P03') end),
+          hint = 'Nothing has committed. See: meridian status';
+      end if;
+      obstacle := null;
+    end if;
   end if;
   if current_setting('meridian.tentative', true) <> '' then obstacle := meridian.mixed_obstacle(relation); end if;
   if obstacle is not null then
@@ -644,7 +660,6 @@ declare
   m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
   is_next boolean;
-  unread text := new.mark -> 'echoes' ->> '/unread';
   global_stream text := new.mark ->> 'global_stream';
 begin
   if stream is null then return null; end if;
@@ -680,10 +695,6 @@ begin
   if is_next and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
       on conflict (source) do update set wall_ms = excluded.wall_ms;
-  end if;
-  if stream ->> 'kind' = 'steady' and unread is distinct from (select generation from meridian.unread_copy where node = stream ->> 'source') then
-    delete from meridian.unread_copy where node = stream ->> 'source';
-    insert into meridian.unread_copy select stream ->> 'source', unread where unread is not null;
   end if;
   if stream ->> 'kind' = 'steady' and global_stream is distinct from (select subscription from meridian.reader where node = stream ->> 'source') then
     delete from meridian.reader where node = stream ->> 'source';
@@ -761,71 +772,70 @@ CREATE FUNCTION meridian.await_readers(node text DEFAULT ''::text) RETURNS boole
     AS $$
 declare
   begun_ms bigint := meridian.now_ms();
+  waited_ms bigint;
   asked pg_lsn := current_setting('meridian.asked');
+  self text := (select agent.node from meridian.agent);
   is_named boolean := node <> '';
-  -- The generation of the global rows, while this database writes them. After its barrier, readers name no stream of it.
-  home text;
+  is_exact boolean;
+  copy jsonb;
+  list meridian.reader_list;
+  nodes text[];
+  -- The last position of this database as the writer of the global rows.
+  own jsonb;
   behind record;
-  patience_ms integer;
-  given_up text[] := '{}';
   is_waiting boolean;
+  is_late boolean;
   is_near_behind boolean;
 begin
   loop
-    is_waiting := false;
-    is_near_behind := false;
-    home := (select document #>> '{position,generation}' from meridian.copy
-      where start_key = '' and document ->> 'state' = 'leading' and document #> '{position,barrier}' is null);
-    for behind in
-      with slots as materialized (
-        select slot_name, active, confirmed_flush_lsn as confirmed, f.reader,
-          not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2)) as is_steady
-        from pg_replication_slots join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
-        where database = current_database())
-      select f.reader, slot.active, slot.is_steady, silent_ms <= 1500 as has_marks,
-        exists (select from meridian.overdue_reader o where o.node = f.reader and o.generation is not distinct from home
-          and o.lsn > coalesce(slot.confirmed, '0/0')) as is_overdue
+    select false, false, false, meridian.now_ms() - begun_ms, (select document from meridian.copy where start_key = '') into is_waiting, is_late, is_near_behind, waited_ms, copy;
+    select * into list from meridian.reader_list;
+    is_exact := found and not is_named and not exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms());
+    own := case when copy #>> '{position,node}' = self then copy -> 'position' else copy -> 'history' -> self end;
+    if is_named then
+      nodes := array[node];
+    elsif is_exact and list.ownership = concat(own ->> 'term', ' ', meridian.timeline()) then
+      nodes := list.awaited;
+    else
       -- The keys are matched as text, because the operators of json refuse a zero byte.
-      from (select distinct reader from meridian.filter
-            where case when is_named then reader = await_readers.node else keys::text ^@ '[{"start":""' end) f
-        left join meridian.reader named on named.node = f.reader and home is not null
-        -- A reader has several steady slots for a while after it has replaced its subscription.
-        left join lateral (select * from slots s where s.reader = f.reader and coalesce(slot_name = named.subscription, s.is_steady)
-          order by confirmed >= asked desc nulls last, s.active desc limit 1) slot on true,
-        lateral (select meridian.now_ms() - max(m.wall_ms) as silent_ms
-          from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-          where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader) marks
-      where coalesce(slot.confirmed < asked, named.node is not null) and f.reader <> all(given_up)
-        and (is_named or (silent_ms <= 3000 and f.reader in (select u.node from meridian.unread_copy u join meridian.copy c on c.start_key = '' and u.generation = c.document #>> '{position,generation}')) is not true)
-    loop
-      patience_ms := case
-        when is_named and home is null or behind.active and (behind.has_marks or is_named) then 3000
-        when behind.is_overdue then 0
-        -- A reader that changes its stream, as after a move of the home, names the new one in its next mark.
-        when is_named or behind.active or behind.has_marks and behind.is_steady is not true then 1500
-        else 0 end;
-      if not is_named and behind.reader = current_setting('meridian.near_reader', true) and behind.is_steady and patience_ms = 3000 then
+      nodes := array(select distinct reader from meridian.filter where keys::text ^@ '[{"start":""');
+      -- A new home knows whom to wait for once its agent has written the list again.
+      is_waiting := is_exact and nodes <> '{}';
+    end if;
+    for behind in select * from meridian.lacking_readers(nodes, asked) loop
+      if not is_named and behind.reader = current_setting('meridian.near_reader', true)
+          and behind.is_steady and behind.is_active and behind.has_marks then
         is_near_behind := true;
-      elsif meridian.now_ms() < begun_ms + patience_ms then
+      elsif is_exact or waited_ms < (case
+          when behind.is_active and (behind.has_marks or is_named) or is_named and copy ->> 'state' is distinct from 'leading' then 3000
+          -- A reader that changes its stream, as after a move of the home, names the new one in its next mark.
+          when is_named or behind.is_active or behind.has_marks then 1500 else 0 end) then
         is_waiting := true;
       else
-        given_up := given_up || behind.reader;
-        if is_named and home is not null and behind.has_marks and behind.is_steady is not true then
+        is_late := true;
+        if is_named and copy ->> 'state' = 'leading' and behind.has_marks and behind.is_steady is not true then
           perform set_config('meridian.reader_is_copying', 'on', true);
         end if;
-        continue when behind.is_overdue or patience_ms = 0 or current_setting('transaction_read_only') = 'on';
-        -- In synchronous mode, the commit of this record must not wait for that reader.
-        perform meridian.durable();
-        delete from meridian.overdue_reader where ctid = any(array(
-          select ctid from meridian.overdue_reader o where o.node = behind.reader for update skip locked));
-        insert into meridian.overdue_reader values (behind.reader, home, least(asked, pg_current_wal_insert_lsn()));
       end if;
     end loop;
+    -- A reader that has taken over confirms rows without applying them. So the lease must outlast the confirmation, unless
+    -- this database has handed the rows over at a barrier.
+    if is_exact and nodes <> '{}' and (own ? 'barrier' or (select case when id is null then meridian.now_ms() + 2000
+    when state <> 'closed' then meridian.lease_end(lease) end from meridian.shard where start_key = '') > meridian.now_ms()) is not true then
+      if copy ->> 'state' is distinct from 'leading' then return null; end if;
+      is_waiting := true;
+    end if;
     exit when not is_waiting;
-    perform pg_sleep(0.002);
+    if is_exact and waited_ms >= 20000 then
+      if current_setting('transaction_read_only') = 'off' then perform setval('meridian.unconfirmed_lsn', (asked - '0/0')::bigint); end if;
+      return null;
+    elsif is_exact and waited_ms >= 200 and current_setting('transaction_read_only') = 'off' then
+      perform setval('meridian.awaited_lsn', greatest(pg_sequence_last_value('meridian.awaited_lsn'), (least(asked, pg_current_wal_insert_lsn()) - '0/0')::bigint));
+    end if;
+    perform pg_sleep(case when waited_ms < 1000 then 0.002 else 0.05 end);
   end loop;
   perform set_config('meridian.near_is_behind', is_near_behind::text, true);
-  return given_up = '{}';
+  return not is_late;
 end $$;
 
 CREATE FUNCTION meridian.await_references() RETURNS trigger
@@ -1717,31 +1727,6 @@ begin
   return case when found then 'commit' else 'rollback' end;
 end $$;
 
-CREATE FUNCTION meridian.declare_unread() RETURNS jsonb
-    LANGUAGE plpgsql
-    AS $$
-declare
-  now_ms bigint := meridian.now_ms();
-  generation text;
-begin
-  if pg_sequence_last_value('meridian.read_at') > now_ms - 30000 then return '{}'; end if;
-  -- Tombstones are replicated exactly if some table can have global rows.
-  select c.document #>> '{position,generation}' into generation from meridian.copy c left join meridian.echo e on e.source = c.document ->> 'source'
-    where c.start_key = '' and c.document ->> 'state' = 'following' and e.wall_ms > now_ms - 2000
-    and exists (select from meridian.listed_table where relation = to_regclass('meridian.tombstone'));
-  if generation is null then return '{}'; end if;
-  -- Sessions that bypass the proxies count too. The backend_type of another role's session may be hidden.
-  if pg_sequence_last_value('meridian.read_at') is null or exists (select from pg_catalog.pg_stat_activity where datname = current_database()
-      and usesysid is not null and coalesce(backend_type = 'client backend', true) and application_name not like 'meridian%') then
-    perform setval('meridian.read_at', now_ms);
-    return '{}';
-  end if;
-  -- note_reader also writes its own sequence before it reads the other, so at least one of the two sees the other's value.
-  perform setval('meridian.unread_at', greatest(pg_sequence_last_value('meridian.unread_at'), now_ms, (select wall_ms from meridian.mark where shard = '' and term = '')));
-  if pg_sequence_last_value('meridian.read_at') > now_ms - 30000 then return '{}'; end if;
-  return jsonb_build_object('/unread', generation);
-end $$;
-
 CREATE FUNCTION meridian.doubt(own text, doubt jsonb) RETURNS void
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1784,7 +1769,7 @@ begin
     if exists (select from (select distinct lease from meridian.shard where id is not null and state <> 'closed') groups
         where (meridian.lease_end(lease) > meridian.now_ms()) is not true) then return null; end if;
   end if;
-  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms) || meridian.declare_unread()
+  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms)
     from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2) where s.document ->> 'kind' = 'steady');
 end $$;
 
@@ -2352,6 +2337,24 @@ begin
   if found then perform set_config('meridian.accepted', '', true), pg_notify('meridian_copies', ''); end if;
 end $$;
 
+CREATE FUNCTION meridian.global_obstacle(is_direct boolean) RETURNS text
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
+    AS $$
+declare
+  nodes text[] := (select awaited from meridian.reader_list);
+  unconfirmed bigint := pg_sequence_last_value('meridian.unconfirmed_lsn');
+begin
+  if (nodes <> '{}' and (is_direct or unconfirmed > 0)) is not true or exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms()) then return null; end if;
+  if is_direct then return 'direct'; end if;
+  if exists (select from meridian.lacking_readers(nodes, least('0/0'::pg_lsn + unconfirmed, pg_current_wal_insert_lsn()))) then
+    return 'overdue';
+  end if;
+  perform setval('meridian.unconfirmed_lsn', 0);
+  return null;
+end $$;
+
 CREATE FUNCTION meridian.global_parents(changes jsonb) RETURNS jsonb
     LANGUAGE plpgsql
     AS $$
@@ -2366,6 +2369,28 @@ begin
     if is_there then parents := parents || lookup.parent; end if;
   end loop;
   return to_jsonb(parents);
+end $$;
+
+CREATE FUNCTION meridian.global_right() RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+declare
+  now_ms bigint := meridian.now_ms();
+  copy jsonb := (select document from meridian.copy where start_key = '');
+  home_node text := (select home from meridian.reader_list);
+  end_ms bigint := (select case when id is null then meridian.now_ms() + 2000
+    when state <> 'closed' then meridian.lease_end(lease) end from meridian.shard where start_key = '');
+  is_whole boolean := copy -> 'isEmpty' is null and copy -> 'refusal' is null and copy #> '{unproven,difference}' is null;
+begin
+  if home_node is null or exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms()) then return '{}'; end if;
+  -- The stream of a copy that was given up confirms rows that it skips. That matters only while its source is still the home.
+  if (is_whole and (copy ->> 'state' in ('following', 'leading') or copy -> 'position' ? 'barrier'
+        or coalesce(copy -> 'position', copy -> 'was') ->> 'node' <> home_node)) is true then
+    end_ms := greatest(end_ms, pg_sequence_last_value('meridian.right_until'));
+  end if;
+  return jsonb_build_object('globalRightMs', least(greatest(end_ms - now_ms, 0), 2000),
+    'homeNode', (select copy -> 'source' from meridian.mark where is_whole and copy ->> 'state' = 'following'
+      and shard = '' and term = split_part(copy ->> 'stream', '_', 2) and meridian.is_sound(copy ->> 'stream', tables)));
 end $$;
 
 CREATE FUNCTION meridian.guard_keys() RETURNS trigger
@@ -2797,6 +2822,28 @@ begin
           join pg_attribute c on (c.attrelid, c.attnum) = (conrelid, ours) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)) parts
     order by fk.oid;
 end $_$;
+
+CREATE FUNCTION meridian.lacking_readers(nodes text[], asked pg_lsn) RETURNS TABLE(reader text, is_active boolean, is_steady boolean, has_marks boolean)
+    LANGUAGE plpgsql
+    AS $$
+declare
+  is_home boolean := (select document ->> 'state' = 'leading' and document #> '{position,barrier}' is null
+    from meridian.copy where start_key = '');
+begin
+  return query with slots as materialized (
+      select slot_name, active, confirmed_flush_lsn as confirmed, f.reader,
+        not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2)) as is_steady
+      from pg_replication_slots join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
+      where database = current_database())
+    select wanted, slot.active, slot.is_steady, exists (
+        select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = wanted and m.wall_ms >= meridian.now_ms() - 1500)
+    from unnest(nodes) wanted left join meridian.reader named on named.node = wanted and is_home
+      -- A reader has several steady slots for a while after it has replaced its subscription.
+      left join lateral (select * from slots s where s.reader = wanted and coalesce(slot_name = named.subscription, s.is_steady)
+        order by confirmed >= asked desc nulls last, s.active desc limit 1) slot on true
+    where (slot.confirmed >= asked) is not true;
+end $$;
 
 CREATE FUNCTION meridian.lead_children() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
@@ -3350,26 +3397,6 @@ begin
   perform set_config('meridian.survives_duplicate', case when may_survive then 'on' else statement end, true);
 end $$;
 
-CREATE FUNCTION meridian.note_reader() RETURNS boolean
-    LANGUAGE plpgsql SECURITY DEFINER
-    SET search_path TO 'pg_catalog', 'pg_temp'
-    AS $$
-declare
-  now_ms bigint := setval('meridian.read_at', meridian.now_ms());
-  unread_ms bigint := coalesce(pg_sequence_last_value('meridian.unread_at'), 0);
-begin
-  if unread_ms = 0 then return true; end if;
-  if exists (select from meridian.copy c left join meridian.echo e on e.source = c.document ->> 'source'
-    where c.start_key = '' and c.document ->> 'state' = 'following' and (e.wall_ms > unread_ms) is not true) then
-    -- The clock may have been set back.
-    if abs(now_ms - unread_ms) < 4000 then return false; end if;
-    raise log 'meridian: sessions begin to read global rows that may be outdated, because the home has not answered';
-  end if;
-  -- An older snapshot may show a copy that did not follow the home yet, so it proves nothing for other sessions.
-  if current_setting('transaction_isolation') = 'read committed' then perform setval('meridian.unread_at', 0); end if;
-  return true;
-end $$;
-
 CREATE FUNCTION meridian.note_replica_write(part oid) RETURNS void
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -3482,7 +3509,7 @@ CREATE TABLE meridian.shard (
 
 CREATE FUNCTION meridian.open_token(tenant text) RETURNS text
     LANGUAGE sql
-    RETURN (SELECT CASE WHEN ((meridian.gauge('meridian.open_'::text, below.gate) = below.opening) AND (meridian.gauge('meridian.until_'::text, below.gate) > meridian.now_ms()) AND (COALESCE(pg_sequence_last_value(('meridian.paused_until'::text)::regclass), (0)::bigint) <= meridian.now_ms()) AND CASE WHEN ((current_setting('meridian.watched'::text, true) = 'on'::text) AND (current_setting('transaction_read_only'::text) = 'off'::text)) THEN meridian.note_reader() ELSE true END) THEN below.token ELSE NULL::text END AS "case" FROM (SELECT shard.gate, shard.opening, shard.token, shard.high FROM meridian.shard WHERE (shard.low <= (open_token.tenant)::bigint) ORDER BY shard.low DESC LIMIT 1) below WHERE ((below.gate IS NOT NULL) AND ((below.high IS NULL) OR ((open_token.tenant)::bigint < below.high))));
+    RETURN (SELECT CASE WHEN ((meridian.gauge('meridian.open_'::text, below.gate) = below.opening) AND (meridian.gauge('meridian.until_'::text, below.gate) > meridian.now_ms()) AND (COALESCE(pg_sequence_last_value(('meridian.paused_until'::text)::regclass), (0)::bigint) <= meridian.now_ms())) THEN below.token ELSE NULL::text END AS "case" FROM (SELECT shard.gate, shard.opening, shard.token, shard.high FROM meridian.shard WHERE (shard.low <= (open_token.tenant)::bigint) ORDER BY shard.low DESC LIMIT 1) below WHERE ((below.gate IS NOT NULL) AND ((below.high IS NULL) OR ((open_token.tenant)::bigint < below.high))));
 
 CREATE FUNCTION meridian.outdated_claim_copies(suffix text, target regclass) RETURNS TABLE(copy text, original oid, statement text)
     LANGUAGE sql STABLE
@@ -3756,6 +3783,7 @@ begin
         hash_array_extended(array(select xmin from meridian.schema), 0));
       when 'tombstones' then answer := case when not exists (select from meridian.tombstone) then '' end;
       when 'questions' then answer := case when not (coalesce(pg_sequence_last_value('meridian.packet_header'), 0) <> 0 and coalesce(pg_sequence_last_value('meridian.packet_header'), 0) & 32768 = 0) then '' end;
+      when 'awaitedReaders' then answer := case when coalesce(pg_sequence_last_value('meridian.awaited_lsn'), 0) = 0 then '' end;
       when 'migration' then answer := hash_array_extended(array(select xmin from meridian.migration), 0);
       when 'claims' then answer := case when not exists (select from meridian.unclaimed_write) then '' end || concat_ws(' ',
         hash_array_extended(array(select t::text from (
@@ -5082,7 +5110,7 @@ begin
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts,
-    'followed', array(select document ->> 'source' from meridian.stream where coverage -> 'streams' ? name));
+    'followed', array(select document ->> 'source' from meridian.stream where coverage -> 'streams' ? name)) || meridian.global_right();
 end $$;
 
 CREATE FUNCTION meridian.watch_fence() RETURNS jsonb
@@ -5092,8 +5120,6 @@ declare
   seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');
   changes jsonb;
 begin
-  -- The home may have acknowledged global writes without waiting for this database. No read lease begins before they are here.
-  while not meridian.note_reader() loop perform pg_catalog.pg_sleep(0.005); end loop;
   changes := meridian.fence_changes(seen);
   if not (changes->'isOld')::boolean then
     perform set_config('meridian.seen', changes->>'version', false);
@@ -5277,6 +5303,13 @@ CREATE TABLE meridian.applied_mixed (
     request uuid NOT NULL,
     xid text
 );
+
+CREATE UNLOGGED SEQUENCE meridian.awaited_lsn
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
 
 CREATE TABLE meridian.boot (
     id text NOT NULL,
@@ -5887,13 +5920,6 @@ CREATE UNLOGGED SEQUENCE meridian.narrowed
     NO MAXVALUE
     CACHE 1;
 
-CREATE UNLOGGED TABLE meridian.overdue_reader (
-    node text NOT NULL,
-    generation text,
-    lsn pg_lsn NOT NULL
-)
-WITH (vacuum_truncate='false');
-
 CREATE UNLOGGED SEQUENCE meridian.packet_1
     START WITH -9223372036854775808
     INCREMENT BY 1
@@ -6162,13 +6188,6 @@ CREATE UNLOGGED SEQUENCE meridian.purges
     NO MAXVALUE
     CACHE 1;
 
-CREATE UNLOGGED SEQUENCE meridian.read_at
-    START WITH 0
-    INCREMENT BY 1
-    MINVALUE 0
-    NO MAXVALUE
-    CACHE 1;
-
 CREATE TABLE meridian.read_checks (
     single boolean DEFAULT true NOT NULL,
     is_on boolean NOT NULL,
@@ -6179,6 +6198,14 @@ CREATE TABLE meridian.read_checks (
 CREATE TABLE meridian.reader (
     node text NOT NULL,
     subscription text NOT NULL
+);
+
+CREATE TABLE meridian.reader_list (
+    single boolean DEFAULT true NOT NULL,
+    home text NOT NULL,
+    ownership text DEFAULT ''::text NOT NULL,
+    awaited text[] DEFAULT '{}'::text[] NOT NULL,
+    CONSTRAINT reader_list_single_check CHECK (single)
 );
 
 CREATE UNLOGGED SEQUENCE meridian.recalls
@@ -6227,6 +6254,13 @@ CREATE UNLOGGED SEQUENCE meridian.revoked
     START WITH 1
     INCREMENT BY 1
     NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.right_until
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
     NO MAXVALUE
     CACHE 1;
 
@@ -6390,17 +6424,12 @@ CREATE UNLOGGED TABLE meridian.unclaimed_write (
 )
 WITH (vacuum_truncate='false');
 
-CREATE UNLOGGED SEQUENCE meridian.unread_at
+CREATE UNLOGGED SEQUENCE meridian.unconfirmed_lsn
     START WITH 0
     INCREMENT BY 1
     MINVALUE 0
     NO MAXVALUE
     CACHE 1;
-
-CREATE UNLOGGED TABLE meridian.unread_copy (
-    node text NOT NULL,
-    generation text NOT NULL
-);
 
 CREATE TABLE meridian.unrecorded (
     completed integer NOT NULL
@@ -6569,6 +6598,9 @@ ALTER TABLE ONLY meridian.proxy_session
 ALTER TABLE ONLY meridian.read_checks
     ADD CONSTRAINT read_checks_pkey PRIMARY KEY (single);
 
+ALTER TABLE ONLY meridian.reader_list
+    ADD CONSTRAINT reader_list_pkey PRIMARY KEY (single);
+
 ALTER TABLE ONLY meridian.reader
     ADD CONSTRAINT reader_pkey PRIMARY KEY (node);
 
@@ -6631,9 +6663,6 @@ ALTER TABLE ONLY meridian.tenant_setting
 
 ALTER TABLE ONLY meridian.tombstone
     ADD CONSTRAINT tombstone_pkey PRIMARY KEY (relation, key);
-
-ALTER TABLE ONLY meridian.unread_copy
-    ADD CONSTRAINT unread_copy_pkey PRIMARY KEY (node);
 
 ALTER TABLE ONLY meridian.unrecorded
     ADD CONSTRAINT unrecorded_pkey PRIMARY KEY (completed);
@@ -6904,6 +6933,10 @@ CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON merid
 
 ALTER TABLE meridian.reader ENABLE ALWAYS TRIGGER only_agent;
 
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.reader_list FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.reader_list ENABLE ALWAYS TRIGGER only_agent;
+
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.removed_shards FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.removed_shards ENABLE ALWAYS TRIGGER only_agent;
@@ -6979,10 +7012,6 @@ ALTER TABLE meridian.tentative_image ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.tombstone FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.tombstone ENABLE ALWAYS TRIGGER only_agent;
-
-CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.unread_copy FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
-
-ALTER TABLE meridian.unread_copy ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.unrecorded FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

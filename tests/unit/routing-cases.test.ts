@@ -28,6 +28,7 @@ const WITHOUT_CASE: Readonly<Record<string, string>> = {
 
   // These need an event while the session runs.
   'global-rows-are-late': 'tests/int/postgres/outdated-copies.test.ts',
+  'direct-global-write': 'tests/int/postgres/global-writes.test.ts',
   'key-is-unconfirmed': 'tests/int/postgres/outdated-copies.test.ts',
   'key-was-outdated': 'tests/int/postgres/outdated-copies.test.ts',
   'no-catalog': 'packages/postgres-proxy/src/routing/reads.int.test.ts',

@@ -44,7 +44,17 @@ const text = (value: Uint8Array): string => Buffer.from(value).toString('latin1'
 const ALLOWED = [
   ['/range/', '/next-range-id', '/opening/', '/deleted/'],
   ['/member/', '/region/', '/store/', '/drain/', '/evacuation/', '/op/', '/journal/', '/budget-hold/', '/synchronous/'],
-  ['/endless/', '/takeover-pause', '/settings', '/restore', '/kept-rule/', '/job/', '/last-placement', '/drills'],
+  [
+    '/endless/',
+    '/readers/',
+    '/takeover-pause',
+    '/settings',
+    '/restore',
+    '/kept-rule/',
+    '/job/',
+    '/last-placement',
+    '/drills',
+  ],
   ['/access', '/subject/', '/topology', '/erased/'],
   ['/inc', '/stamp', '/elect/', '/audit', '/trace', '/leader/preference', '/leader/last-move'],
   DIGESTS,

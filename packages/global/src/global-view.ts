@@ -66,6 +66,8 @@ import { decodeRegionLease, REGION_LEASE_PREFIX } from './region-lease/region-le
 import { ENDLESS_PREFIX, endlessCodec, endlessKey } from './endless/endless-record.ts'
 import { SYNCHRONOUS_PREFIX, synchronousCodec, synchronousKey } from './synchronous/synchronous-record.ts'
 import type { SynchronousRecord } from './synchronous/synchronous-record.ts'
+import { readerCodec, READERS_PREFIX, readersKey } from './readers/reader-record.ts'
+import type { ReaderRecord } from './readers/reader-record.ts'
 import { PREFERENCE_KEY } from './leader-placement/leader-preference.ts'
 import { PayloadView, isPayloadRecord } from './payload-view.ts'
 import { ERASURE_SECRET_KEY } from './restore/erasures.ts'
@@ -97,6 +99,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
   PREFERENCE_KEY,
   SYNCHRONOUS_PREFIX,
   ENDLESS_PREFIX,
+  READERS_PREFIX,
   ...EVENT_PREFIXES,
   JOB_INPUT_PREFIX,
   FOLLOWED_PREFIX,
@@ -122,6 +125,7 @@ export class GlobalView implements Disposable {
   readonly #holds = new Map<OperationId, BudgetHold>()
   readonly #synchronous = new Map<string, SynchronousRecord>()
   readonly #endless = new Map<string, readonly KeyRange[]>()
+  readonly #readers = new Map<string, ReaderRecord>()
   readonly #unreadable = new UnreadableRecords()
   readonly #stores = new Map<RegionId, RegionStoreRecord>()
   #openings: ReadonlyMap<RangeId, OpeningBounds> = new Map()
@@ -263,6 +267,11 @@ export class GlobalView implements Disposable {
     return pool === undefined ? undefined : this.#synchronous.get(synchronousKey(region, pool))
   }
 
+  /** Undefined: the keyspace has no global rows, nobody has listed their readers yet, or the record cannot be read. */
+  readers(keyspace: KeyspaceName): ReaderRecord | undefined {
+    return this.#readers.get(readersKey(keyspace))
+  }
+
   /** The keys to which the database of this pool in this region may have an endless lease. */
   endlessKeys(region: RegionId, pool: PoolName): readonly KeyRange[] {
     return this.#endless.get(endlessKey(region, pool)) ?? []
@@ -354,6 +363,10 @@ export class GlobalView implements Disposable {
         if (value === undefined) this.#endless.delete(key)
         // An unreadable record may have any key.
         else this.#endless.set(key, record?.keys ?? [EVERY_KEY])
+      } else if (key.startsWith(READERS_PREFIX)) {
+        const record = this.#unreadable.read(key, value, (bytes) => readerCodec.decode(bytes))
+        if (record === undefined) this.#readers.delete(key)
+        else this.#readers.set(key, record)
       } else if (key.startsWith(REGION_STORE_PREFIX)) {
         const region = key.slice(REGION_STORE_PREFIX.length) as RegionId
         const store = this.#unreadable.read(key, value, decodeRegionStore)

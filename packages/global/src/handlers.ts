@@ -26,6 +26,8 @@ import { settingsHandlers } from './settings/handlers.ts'
 import type { SettingsParts } from './settings/handlers.ts'
 import { endlessHandlers } from './endless/handlers.ts'
 import type { EndlessParts } from './endless/handlers.ts'
+import { readerHandlers } from './readers/handlers.ts'
+import type { ReaderParts } from './readers/handlers.ts'
 import { synchronousHandlers } from './synchronous/handlers.ts'
 import type { SynchronousParts } from './synchronous/handlers.ts'
 import { pauseHandlers } from './takeover-pause/handlers.ts'
@@ -48,6 +50,7 @@ export type GlobalParts = AccessParts &
   OwnershipParts &
   PauseParts &
   PlacementParts &
+  ReaderParts &
   ResidencyParts &
   SettingsParts &
   EndlessParts &
@@ -81,6 +84,7 @@ export function globalHandlers(parts: () => GlobalParts) {
     moratorium: moratoriumHandlers(parts),
     node: confirmationHandlers(parts),
     endless: endlessHandlers(parts),
+    readers: readerHandlers(parts),
     synchronous: synchronousHandlers(parts),
     tax: placementHandlers(parts),
   }

@@ -133,3 +133,5 @@ export { untilPayloads } from './elect-while.ts'
 export { isPayloadRecord } from './payload-view.ts'
 /** @internal */
 export { ERASURE_SECRET_KEY } from './restore/erasures.ts'
+/** @internal */
+export type { ReaderRecord } from './readers/reader-record.ts'

@@ -402,6 +402,10 @@ export const ACCESS: AccessTable = {
     getSynchronous: nodeItself,
     setSynchronous: nodeItself,
   },
+  ReaderService: {
+    getReaders: nodeItself,
+    setReaders: nodeItself,
+  },
   EndlessLeaseService: {
     getEndlessKeys: nodeItself,
     setEndlessKeys: nodeItself,

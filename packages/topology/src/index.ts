@@ -455,3 +455,5 @@ export { FOLLOWED_PREFIX } from './records/records.ts'
 export { PAYLOAD_PREFIX, referencedDigest, referenceTo } from './records/payload.ts'
 /** @internal */
 export { PAYLOADS_VERSION, SAFE_DEFAULTS_VERSION } from './release.ts'
+/** @internal */
+export { homeRangeEnd, isHomeOnly } from './ranges/home-range.ts'

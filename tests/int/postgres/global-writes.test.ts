@@ -1,61 +1,88 @@
 import pg from 'pg'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { ServerConnection } from '../../../packages/postgres-proxy/src/server-connection.ts'
 import { one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
-import { startWithUnreadRegion } from '../../support/postgres-first-session.ts'
+import { startWithReaders } from '../../support/postgres-readers.ts'
 import { proxyOf } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
+import type { Site } from '../../support/postgres-regions.ts'
 import { WireCounter } from '../../support/wire-counter.ts'
 
+const WAITING = `select from pg_stat_activity where wait_event = 'PgSleep' and query like '%await_readers()%'`
+const SHORT_HOLD = { limits: { holdMs: 3_000, drainMs: 0 } }
 const servers = sharedServers(3)
 const stack = new AsyncDisposableStack()
-let regions: Awaited<ReturnType<typeof startWithUnreadRegion>>
+let regions: Awaited<ReturnType<typeof startWithReaders>>
 
-beforeAll(async () => void (regions = await startWithUnreadRegion(stack, servers)), 400_000)
+beforeAll(async () => void (regions = await startWithReaders(stack, servers)), 400_000)
 afterAll(() => stack.disposeAsync())
 
-it('does not wait for a region without sessions, whose first sessions still read the row', () =>
-  regions.expectFirstSessionsToRead())
+beforeEach(async () => void (await regions.allListed()))
 
-it('holds a statement that is sent ahead to an unread region, until that has caught up', async () => {
-  const { ap, until } = regions
-  const token = async () => (await ap.sql(`select meridian.open_token('90') as token`))[0].token
-  await ap.sql('set meridian.watched = on')
-  await until('the fence looks closed', async () => (await regions.becomeUnread()) && (await token()) === null)
-  await until('it opens', async () => (await token()) !== null)
-  await ap.sql('reset meridian.watched')
+const hasPerson = async (site: Site, id: number) => (await site.sql(`select from people where id = ${id}`)).length > 0
+const ranges = async () => {
+  const listed: { start: string; owner: string }[] = JSON.parse(await regions.command('range list shop --json')).ranges
+  return listed.map(({ start, owner }) => `${Number(start)} ${owner}`)
+}
+
+it('has given the global rows a range of their own at the first move', async () => {
+  expect(await ranges()).toEqual(['0 us', '1 us', '57 eu', '58 us', '90 ap', '91 us'])
 })
 
-it('waits for a region with a session that bypasses the proxies', async () => {
-  await regions.becomeUnread()
-  const app = await regions.ap.connectApp()
+it('acknowledges a write only when all readers have it', async () => {
+  for (let count = 0; count < 20; count++) {
+    const id = await regions.signUp()
+    expect(await Promise.all([hasPerson(regions.eu, id), hasPerson(regions.ap, id)])).toEqual([true, true])
+  }
+})
+
+it('refuses a global write that bypasses the proxies, unless its session is named for that', async () => {
+  const app = await regions.us.connectApp()
   await app.query(`set application_name = 'reports'`)
-  const noticed = 'select from meridian.read_at where last_value > 0'
-  await regions.until('ap notices it', async () => (await regions.ap.sql(noticed)).length > 0)
-  await regions.until('the home waits for ap', async () => !(await regions.isUnread()))
+  await expect(app.query('insert into people values (50)')).rejects.toMatchObject({
+    code: '0A000',
+    detail: expect.stringContaining('direct-global-write'),
+  })
+  await app.query('update accounts set balance = 1 where tenant = 1')
+  await app.query(`set application_name = 'meridian import'; insert into people values (50)`)
   await app.end()
 })
 
-it('waits for a region whose agent is stopped, and only once if that region does not confirm', async () => {
-  const { ap, us, until } = regions
-  await using own = new AsyncDisposableStack()
-  await regions.becomeUnread()
-  await ap.stopAgent('planned')
-  own.defer(() => ap.startAgent())
-  const marks = `select from meridian.stream s join meridian.mark m on m.term = split_part(s.name, '_', 2)
-    where s.document ->> 'source' = 'ap-pg' and m.wall_ms < meridian.now_ms() - 3000`
-  await until('the marks of ap are old', async () => (await us.sql(marks)).length > 0)
-  {
-    await using _ = await regions.holdStream(ap)
-    expect(await regions.signUp()).toBeUndefined()
-    const overdue = () => us.sql(`select lsn from meridian.overdue_reader where node = 'ap-pg'`)
-    const first = await overdue()
-    expect(first).toHaveLength(1)
-    expect(await regions.signUp()).toBeUndefined()
-    expect(await overdue()).toEqual(first)
-  }
-  const id = await until('a commit has no warning', () => regions.signUp())
-  expect(await ap.sql(`select from people where id = ${id}`)).toHaveLength(1)
+it('lets a repeated delete wait for the readers, although it finds no row', async () => {
+  const { us, ap, until } = regions
+  const [id, app] = [await regions.signUp(), await regions.connect('shop/1')]
+  await using stream = new AsyncDisposableStack()
+  stream.use(await regions.holdStream(ap))
+  await us.sql(`delete from people where id = ${id}`)
+  let hasEnded = false
+  const again = app.query(`delete from people where id = ${id}`).finally(() => (hasEnded = true))
+  const admin = stack.adopt(await us.database.connect('postgres'), (db) => db.end())
+  await until('the home waits', async () => hasEnded || (await admin.query(WAITING)).rowCount === 1)
+  expect(hasEnded).toBe(false)
+  await stream.disposeAsync()
+  expect((await again).rowCount).toBe(0)
+  expect(await hasPerson(ap, id)).toBe(false)
+})
+
+it('goes on without a reader whose stream is cut, but only when that may read no longer', async () => {
+  const { ap, us } = regions
+  const reader = await (
+    await proxyOf(stack, regions, 'ap', ap.database.name, undefined, undefined, SHORT_HOLD)
+  ).connect()
+  const find = (id: number) => reader.query(`select from people where id = ${id}`)
+  await find(1)
+  regions.cutStreams('ap', true)
+  onTestFinished(() => regions.cutStreams('ap', false))
+  const id = await regions.signUp()
+  expect([await regions.mayRead(ap), await hasPerson(ap, id)]).toEqual([false, false])
+  expect(await regions.awaitedBy(us)).toEqual(['eu-pg'])
+  await expect(find(id)).rejects.toMatchObject({ code: '57P03' })
+  // Its own tenant needs no right.
+  await reader.query('select from accounts where tenant = 90')
+
+  regions.cutStreams('ap', false)
+  await regions.until('ap may read again', () => regions.mayRead(ap))
+  expect((await find(id)).rowCount).toBe(1)
 })
 
 it("waits for the writer's own region in the proxy, so that the home needs no confirmation from there", async () => {
@@ -68,45 +95,36 @@ it("waits for the writer's own region in the proxy, so that the home needs no co
     let hasEnded = false
     const read = regions
       .signUp()
-      .then((id) => id && regions.eu.sql(`select from people where id = ${id}`))
+      .then((id) => regions.eu.sql(`select from people where id = ${id}`))
       .finally(() => (hasEnded = true))
     await regions.until('the home answers', () => hasEnded || isLeftToProxy())
     // This query queues behind the read of a write that was acknowledged too early.
     await regions.eu.sql('select')
     await stream.disposeAsync()
     const rows = await read
-    return rows !== undefined && isLeftToProxy() && { found: rows }
+    return isLeftToProxy() && { found: rows }
   })
   expect(found).toHaveLength(1)
 })
 
-it.each(['read committed', 'repeatable read'])(
-  'waits after a COMMIT for a region with sessions, under %s',
-  async (level) => {
-    const { ap, us, until } = regions
-    const [reader, writer] = [await regions.connect('shop/90'), await regions.connect('shop/1')]
-    await reader.query('select from people')
-    await writer.query(`set default_transaction_isolation = '${level}'`)
-    const admin = stack.adopt(await us.database.connect('postgres'), (db) => db.end())
-    const waiting = `select from pg_stat_activity where wait_event = 'PgSleep' and query like '%await_readers()%'`
-    let [id, hasWarning] = [level.length * 100, false]
-    writer.on('notice', () => (hasWarning = true))
-    const { rowCount } = await until('a commit has waited, and ended in time', async () => {
-      await using stream = new AsyncDisposableStack()
-      stream.use(await regions.holdStream(ap))
-      let hasEnded = (hasWarning = false)
-      await writer.query(`begin; insert into people values (${++id})`)
-      const commit = writer.query('commit').finally(() => (hasEnded = true))
-      await until('the home waits', async () => hasEnded || (await admin.query(waiting)).rowCount === 1)
-      await ap.sql('select')
-      const hasWaited = !hasEnded
-      await stream.disposeAsync()
-      await commit
-      return hasWaited && !hasWarning && (await reader.query(`select from people where id = ${id}`))
-    })
-    expect(rowCount).toBe(1)
-  },
-)
+it.each(['read committed', 'repeatable read'])('waits after a COMMIT for a reader, under %s', async (level) => {
+  const { ap, us, until } = regions
+  const [reader, writer] = [await regions.connect('shop/90'), await regions.connect('shop/1')]
+  await reader.query('select from people')
+  await writer.query(`set default_transaction_isolation = '${level}'`)
+  const admin = stack.adopt(await us.database.connect('postgres'), (db) => db.end())
+  const id = level.length * 100
+  await using stream = new AsyncDisposableStack()
+  stream.use(await regions.holdStream(ap))
+  let hasEnded = false
+  await writer.query(`begin; insert into people values (${id})`)
+  const commit = writer.query('commit').finally(() => (hasEnded = true))
+  await until('the home waits', async () => hasEnded || (await admin.query(WAITING)).rowCount === 1)
+  expect(hasEnded).toBe(false)
+  await stream.disposeAsync()
+  await commit
+  expect((await reader.query(`select from people where id = ${id}`)).rowCount).toBe(1)
+})
 
 it('ignores the slot that a subscription has left behind', async () => {
   const { eu, until } = regions
@@ -182,4 +200,30 @@ it('reads the columns of a global table without generated values once in a trans
   await scansFor(10_000, 'on')
   expect((await scansFor(20_000, 'on')) - (await scansFor(30_000, 'off'))).toBeLessThan(100)
   await app.end()
+})
+
+it('lets a reader take the global rows of a lost home over by itself, and leaves the tenants to a person', async () => {
+  const { eu, ap, us, until } = regions
+  const id = await regions.signUp()
+  const readers = await Promise.all([regions.connect(), (await regions.startProxy('ap')).connect()])
+  regions.cutOff('us', true)
+  let hasWritten = false
+  const reads = readers.map(async (reader) => {
+    const counts = new Set<number | null>()
+    while (!hasWritten) counts.add((await reader.query(`select pg_sleep(0.1) from people where id = ${id}`)).rowCount)
+    return [...counts]
+  })
+  await until('a reader has taken over', async () => (await ranges())[0] !== '0 us')
+  const writer = await regions.connect()
+  await writer.query('insert into people values (60)').finally(() => (hasWritten = true))
+  expect(await Promise.all(reads)).toEqual([[1], [1]])
+  for (const reader of readers) expect((await reader.query('select from people where id = 60')).rowCount).toBe(1)
+  const [first, ...others] = await ranges()
+  expect(others).toEqual(['1 us', '57 eu', '58 us', '90 ap', '91 us'])
+  expect(await regions.mayRead(us)).toBe(false)
+
+  regions.cutOff('us', false)
+  await regions.allListed(first === '0 eu' ? eu : ap)
+  expect(await hasPerson(us, 60)).toBe(true)
+  expect(await regions.lost()).toEqual([])
 })

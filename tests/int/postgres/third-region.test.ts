@@ -4,7 +4,7 @@ import { sharedServers } from '../../support/postgres-regions.ts'
 
 const servers = sharedServers(3)
 
-it('commits mixed transactions at a new home before it has copied the global rows, and warns of that', async () => {
+it('commits mixed transactions at a new home before it has copied the global rows, and reads none that are outdated', async () => {
   await using shop = await startMixed({ servers })
   const [{ us, eu, until }, ap] = [shop, shop.sites[2]]
   await shop.works()
@@ -24,16 +24,13 @@ it('commits mixed transactions at a new home before it has copied the global row
     return true
   })
   await using app = await shop.connect()
-  const notices: string[] = []
-  app.on('notice', ({ message }) => notices.push(message))
   await until('a commit', async () => {
     await app.query('rollback')
-    notices.length = 0
     const lock = 'select from seats where tenant = 57 for update'
     for (const sql of ['begin', lock, 'insert into counters values (2, 0)', 'commit']) await app.query(sql)
     return true
   })
-  expect(notices).toEqual([expect.stringContaining('does not have its global rows yet')])
+  expect(await eu.sql(`select meridian.global_right() -> 'globalRightMs' as ms`)).toEqual([{ ms: 0 }])
   expect(await shop.idsAt(eu, 'counters')).toEqual([])
   // The home still refuses what the outdated copy allows.
   expect((await shop.signUp('insert into counters values (1, 0)')).answer).toMatch(/^23505 /)

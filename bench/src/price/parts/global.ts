@@ -5,11 +5,11 @@ import { value } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
 import { median, numbered, tally } from '../amounts.ts'
 import type { Measured } from '../price-lines.ts'
-import { agentOf, copyGlobalRowsEverywhere, roundTripMs } from '../rig/cluster.ts'
+import { copyGlobalRowsEverywhere, roundTripMs } from '../rig/cluster.ts'
 import type { Cluster } from '../rig/cluster.ts'
 import { openSession } from '../rig/sessions.ts'
 import { loggedStatements } from '../rig/statement-log.ts'
-import { rest, until } from '../trial.ts'
+import { rest } from '../trial.ts'
 import type { Period, Trial } from '../trial.ts'
 
 const WARM_UP = 3
@@ -22,14 +22,6 @@ export async function measureGlobal(trial: Trial, cluster: Cluster): Promise<Mea
   using near = await openSession(cluster.near.app)
   using far = await openSession(cluster.far.app)
   for (const db of [near, far]) await loginsIn(db)
-  // The third region declares its copy unread once its database has had no session for 30 seconds. Measure only after that.
-  const unused = 'select array(select node from meridian.unread_copy)::text'
-  const expected = `{${agentOf(cluster.farthest)}}`
-  await until(
-    trial,
-    'the third region to count as unused',
-    async () => (await value(cluster.near.admin, unused)) === expected,
-  )
   let staleReads = 0
   const write = async (writer: Database): Promise<Period> => {
     await rest(trial, 0.05)

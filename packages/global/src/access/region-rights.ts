@@ -16,6 +16,7 @@ import {
 } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { ENDLESS_PREFIX } from '../endless/endless-record.ts'
+import { READERS_PREFIX } from '../readers/reader-record.ts'
 import { SYNCHRONOUS_PREFIX } from '../synchronous/synchronous-record.ts'
 
 type Stored = Pick<StoreRecord, 'key' | 'value'>
@@ -43,7 +44,13 @@ export function regionRights(
     below(`${EVENTS_PREFIX}${regionalLogName(region)}/`),
     below(`${ENDLESS_PREFIX}${region}/`),
     below(`${SYNCHRONOUS_PREFIX}${region}/`),
-    ...runs.filter(({ owner }) => owner === region).map(({ start, end }) => ({ start, end })),
+    ...runs
+      .filter(({ owner }) => owner === region)
+      .flatMap(({ start, end }) => {
+        // The owner of a keyspace's first range lists the readers of its global rows.
+        const [, home] = /^\/range\/([^/]+)\/$/.exec(start) ?? []
+        return [{ start, end }, ...(home === undefined ? [] : [only(READERS_PREFIX + home)])]
+      }),
   ]
   return new Map(
     regions.map((region) => [serversUser(region), confined.includes(region) ? ownSpans(region) : 'everything']),

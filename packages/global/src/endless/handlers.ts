@@ -67,7 +67,11 @@ export function endlessHandlers(parts: () => EndlessParts): HandlersOf<typeof En
   }
 }
 
-function nodeOf({ region, nodesOf }: EndlessParts, id: string): { pool: PoolName; nodeEpoch: NodeEpoch } {
+/** @throws MeridianError NODE_UNKNOWN unless the node is in a pool of this region */
+export function nodeOf(
+  { region, nodesOf }: Pick<EndlessParts, 'region' | 'nodesOf'>,
+  id: string,
+): { pool: PoolName; nodeEpoch: NodeEpoch } {
   const node = [...(nodesOf(region) ?? [])].find(({ nodeId }) => nodeId === id)
   if (node?.pool === undefined) throw new MeridianError('NODE_UNKNOWN', `${id} is no node of a pool in ${region}`)
   return { pool: node.pool, nodeEpoch: node.nodeEpoch }

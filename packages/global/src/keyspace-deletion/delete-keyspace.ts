@@ -23,6 +23,7 @@ import type { DeletedKeyspace, KeyspaceName, OperationId, RangeDescriptor, Regio
 import type { GlobalView } from '../global-view.ts'
 import type { JobKind, JobRun, JobStep } from '../job/job-kind.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
+import { readersKey } from '../readers/reader-record.ts'
 import { haveShortened } from '../region-lease/budget-hold.ts'
 import { decodeRegionLease, REGION_LEASE_PREFIX } from '../region-lease/region-lease.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
@@ -110,8 +111,8 @@ export function keyspaceDeletion(options: DeletionOptions): JobKind {
       const tombstone = await removeRanges(options, job, keyspace, stored)
       await outlastLeaders(options, job, keyspace, tombstone)
       // Only now: a policy that had not seen the tombstone may have written it after the first step.
-      const forget: Operation = { kind: 'delete', key: followedKey(keyspace) }
-      await job.commit({ phase: 'done', ...written(view, keyspace, { ...tombstone, finished: true }, [forget]) })
+      const forget = [followedKey(keyspace), readersKey(keyspace)].map((key): Operation => ({ kind: 'delete', key }))
+      await job.commit({ phase: 'done', ...written(view, keyspace, { ...tombstone, finished: true }, forget) })
     },
   }
 }

@@ -4,6 +4,7 @@ import type { Store, StoreRecord } from '@meridian/store'
 import {
   budgetOf,
   decodeSettings,
+  isHomeOnly,
   isLostRange,
   MeridianError,
   POOLS_VERSION,
@@ -213,7 +214,9 @@ export class RegionAgent {
       // leaders must stop.
       if (isLostRange(store, range)) continue
       // No region takes such a range before its budget has run out since a renewal (SPEC G5).
-      const ownMs = this.#lease.remainingAtMs(nowMs, view.revision, budgetOf(range))
+      // Global rows in a range of their own have none, because a reader takes them over by itself (SPEC G19).
+      const budgetMs = isHomeOnly(range) && view.readers(range.keyspace) !== undefined ? 0 : budgetOf(range)
+      const ownMs = this.#lease.remainingAtMs(nowMs, view.revision, budgetMs)
       const leftMs = Math.max(promisedMs, ownMs)
       const schema = range.minSchema && { minSchema: { keyspace: range.keyspace, ...range.minSchema } }
       if (leftMs > 0)

@@ -14,6 +14,7 @@ import {
   REGION_STORE_PREFIX,
 } from '@meridian/topology'
 import type { Generation } from '@meridian/topology'
+import { READERS_PREFIX } from '../readers/reader-record.ts'
 
 /** More than the changes that the lost voters can have committed and this copy of G lacks. */
 const JUMP = 2n ** 20n
@@ -22,13 +23,15 @@ const JUMP = 2n ** 20n
  * Makes an older copy of G usable, before any region sees it. Every generation rises above those that the lost part of its history
  * may have given out. So regions write their pages anew, from the shards that they have, and no earlier token is valid.
  *
- * Transfers and evacuations that ran are forgotten. Call it once: each call raises everything again.
+ * Transfers and evacuations that ran are forgotten, and so are the lists of readers, which may name one that was dropped since.
+ * Call it once: each call raises everything again.
  */
 export async function raiseGenerations(store: Store, signal: AbortSignal): Promise<void> {
   const raised = (value: Generation): Generation => generation(value + JUMP)
   const { records } = await store.list('', { signal })
   const operations = records.flatMap(({ key, value }): Operation[] => {
-    if (key.startsWith(JOURNAL_PREFIX) || key.startsWith(EVACUATION_PREFIX)) return [{ kind: 'delete', key }]
+    if ([JOURNAL_PREFIX, EVACUATION_PREFIX, READERS_PREFIX].some((prefix) => key.startsWith(prefix)))
+      return [{ kind: 'delete', key }]
     if (key.startsWith(RANGE_PREFIX)) {
       const range = decodeRange(value)
       const status = rangeIsOpen(range) ? 'active' : 'vacant'

@@ -93,7 +93,8 @@ export function chooseStandby(range: RangeDescriptor, right: TakeRight, world: T
     why: best.doubt === undefined ? why : `${why}, although it ${best.doubt}`,
   })
   if (named !== undefined) return take('named by the operator')
-  if (best.isInStep) return take('its synchronous standby')
+  if (best.isInStep)
+    return take(best.facts.isListedReader ? 'a reader with every global write' : 'its synchronous standby')
 
   // The better standby may have dropped out after the operator confirmed the plan, and only for a moment.
   const better = excluded.find(({ facts }) => comparePositions(facts, best.facts) > 0)

@@ -147,8 +147,10 @@ function takesOf(server: TakeoverParts, region: RegionId, plan: FailOverPlan, po
     .map((range) => {
       const target = targets.get(range.rangeId)
       const why = stranded.get(range.rangeId)
-      const writesForMs = poweredOff ? 0 : Math.ceil(waitMsOf(Math.max(budgetOf(range), leaseMs)) - goneMs)
       const copy = target && world.standbyFacts(range.rangeId, target)
+      const writesForMs = poweredOff
+        ? 0
+        : Math.ceil(waitMsOf(Math.max(copy?.hasNoBudget === true ? 0 : budgetOf(range), leaseMs)) - goneMs)
       const lagMs = copy && shownLagMs(copy)
       const lossMs = copy?.isInStep === true ? 0 : poweredOff || lagMs === undefined ? lagMs : copy?.lossMsMax
       const planned = toWirePlanned({

@@ -14,6 +14,7 @@ export function lossObjection(
   facts: StandbyFacts,
   clusterVersion = SAFE_DEFAULTS_VERSION,
 ): string | undefined {
+  if (facts.isListedReader === true) return undefined
   if (range.failover === 'manual') return BY_HAND
   if (range.status === 'vacant') return undefined
   // Until the upgrade is finalized, every server decides as those of 0.8.0 do.
@@ -26,6 +27,7 @@ export function lossObjection(
 
 /** What a person should know who chooses this standby: it may lack more than the mode or the limit of the range allows. */
 export function lossDoubt(range: RangeDescriptor, facts: StandbyFacts): string | undefined {
+  if (facts.isListedReader === true) return undefined
   return facts.outOfStep ?? (facts.isInStep === true ? undefined : excessLag(range, facts.lossMsMax))
 }
 

@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto'
 import type { Logger } from '@meridian/loop'
 import type { Leadership, Operation } from '@meridian/store'
-import { isMeridianError, MeridianError, operationId, regionLeaseKey } from '@meridian/topology'
+import { EMPTY_KEY, isMeridianError, MeridianError, operationId, regionLeaseKey } from '@meridian/topology'
 import type { OperationId, RegionId, Revision } from '@meridian/topology'
 import { endlessKey } from '../endless/endless-record.ts'
 import type { GlobalView } from '../global-view.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService, RevisionGuard } from '../ownership/ownership-service.ts'
+import { readersKey } from '../readers/reader-record.ts'
 import { synchronousKey } from '../synchronous/synchronous-record.ts'
 import { NOT_PAUSED } from '../takeover-pause/pause-record.ts'
 import type { Batch } from './takeover-plan.ts'
@@ -40,7 +41,7 @@ export interface TakeMeans {
 
 /**
  * Takes the ranges batch by batch. Each batch is one transaction, which compares the election, the region's lease,
- * the records of endless leases and of a synchronous standby, and every range. Ends early if the election or the lease has changed, or a pause has begun. If ranges of a batch have changed, the next look
+ * the records of endless leases, of a synchronous standby and of the readers of global rows, and every range. Ends early if the election or the lease has changed, or a pause has begun. If ranges of a batch have changed, the next look
  * decides about that batch.
  */
 export async function takeBatches(
@@ -60,6 +61,8 @@ export async function takeBatches(
       const { keyspace, pool, takes } = batch
       const keys =
         pool === undefined ? [] : [endlessKey(region, pool), ...(forced ? [] : [synchronousKey(region, pool)])]
+      if (!forced && pool !== undefined && takes.some(({ start }) => start === EMPTY_KEY))
+        keys.push(readersKey(keyspace))
       const records = keys.map((key) => asApplied(view, key))
       if (records.some(({ equals }) => equals > plannedAt)) continue
       const size = takes.length

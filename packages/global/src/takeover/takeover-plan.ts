@@ -59,6 +59,10 @@ export interface StandbyFacts {
   readonly synchronous?: boolean
   /** The global tier has recorded that, so the copy has every acknowledged write. */
   readonly isInStep?: boolean
+  /** The range has only global rows, and its owner has recorded that it writes them without a budget. */
+  readonly hasNoBudget?: boolean
+  /** This copy of such a range has every acknowledged write, so it takes over by itself under any policy. */
+  readonly isListedReader?: boolean
   /** The owner is in synchronous mode, and this copy may lack writes that it has acknowledged: why. */
   readonly outOfStep?: string
   /** The owner may have an endless lease, from a time when the range had no standby. */
@@ -180,7 +184,8 @@ function judge(range: RangeDescriptor, right: TakeRight, world: TakeWorld): Take
 
 /** Why the old owner may still write to this range. Undefined: it surely does not. */
 function stillGoing(range: RangeDescriptor, right: TakeRight, world: TakeWorld): string | undefined {
-  if (right.poweredOff) return undefined
+  if (right.poweredOff || range.standbys.some((each) => world.standbyFacts(range.rangeId, each).hasNoBudget))
+    return undefined
   const budgetMs = budgetOf(range)
   if (budgetMs > 0 && right.goneMs < waitMsOf(budgetMs))
     return `waits for the budget of its owner to end, ${formatMs(waitMsOf(budgetMs))} after its last renewal, or for --powered-off`

@@ -24,6 +24,7 @@ export class RemoteWrite {
   readonly #committedAtMs = new Map<string, number>()
   #mayHaveWritten = false
   #writesGlobal = false
+  #searchesGlobal = false
   #hasCommitted = false
   /** The last statement has failed or rolled back. */
   #isUndone = false
@@ -38,6 +39,7 @@ export class RemoteWrite {
       analysis === undefined || analysis.isOpaque || analysis.writes.has('tenant') || analysis.commitsPrepared === true
     this.#mayHaveWritten ||= mayWrite
     this.#writesGlobal ||= analysis?.writes.has('global') === true
+    this.#searchesGlobal ||= analysis?.searchesGlobal === true
     return mayWrite
   }
 
@@ -95,6 +97,11 @@ export class RemoteWrite {
     return this.#mayHaveWritten && this.#writesGlobal
   }
 
+  /** Whether the transaction has committed an UPDATE or DELETE of global rows, even if that has found none. */
+  get hasSearchedGlobal(): boolean {
+    return this.#searchesGlobal && this.#hasCommitted
+  }
+
   /**
    * Returns the wait for the last responses of an ended transaction, if they need one.
    *
@@ -120,6 +127,6 @@ export class RemoteWrite {
   clear(address: string): void {
     if (this.#mayHaveWritten && this.#hasCommitted) this.#committedAtMs.set(address, systemClock.nowMs())
     if (this.#writesGlobal && this.#hasCommitted) this.globalCommitAtMs = systemClock.nowMs()
-    this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = false
+    this.#mayHaveWritten = this.#writesGlobal = this.#searchesGlobal = this.#hasCommitted = this.#isUndone = false
   }
 }

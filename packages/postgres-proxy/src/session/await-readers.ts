@@ -1,6 +1,6 @@
 // Queries with which a session waits for logical replication, so that a client does not miss its own write in another region.
 // They run on the session's own connection, between the client's transactions. There are three uses:
-// - `awaitEverywhere`: `commit.ts` delays the response to a commit of global rows until all regions have them. For example, a
+// - `awaitEverywhere`: `commit.ts` delays the response to a commit of global rows until all readers have them. For example, a
 //   user who was just inserted must be visible to the next request, wherever that runs. `early-receipt.ts` sends the same
 //   queries (`globalRowsQuestion`) right behind the COMMIT if it can.
 // - `isHomeCurrent`: before a transaction goes to another database to write global rows, that one must have this one's commits.
@@ -29,9 +29,8 @@ const ASK = statement('select meridian.ask_readers()', [])
 /** Sends a receipt to the readers, and returns the node name and the LSN. */
 const NEAR_RECEIPT = statement(`select 'near receipt', * from meridian.ask_receipt()`, [])
 /**
- * Waits until the readers have confirmed the LSN of `ASK`, and returns whether all did so in time. It returns no row unless the
- * isolation level is READ COMMITTED: the function judges by replicated heartbeat rows whether a reader is alive, and in one
- * fixed snapshot they would seem to have stopped.
+ * Waits until the readers have confirmed the LSN of `ASK`, or were dropped. It returns no row unless the isolation level is READ
+ * COMMITTED, because one fixed snapshot would never show a change of their list.
  */
 const AWAIT_ALL = statement(
   `select 'awaited', meridian.await_readers() where pg_catalog.current_setting('transaction_isolation') operator(pg_catalog.=) 'read committed'`,
@@ -44,10 +43,10 @@ const IS_NEAR_BEHIND = statement(
 )
 /** After a failed wait for one reader: whether that reader works, but is copying all global rows anew. */
 const IS_COPYING = statement(`select 'copying', pg_catalog.current_setting('meridian.reader_is_copying', true)`, [])
-/** How long a commit waits for the database of the proxy's region, as the home does for the others, ms. */
-const NEAR_WAIT_MS = 3_000
+/** How long a commit waits for the database of the proxy's region. Then the home waits for it, and may drop it, ms. */
+const NEAR_WAIT_MS = 500
 
-/** The warning for a client whose commit has not reached every region in time. */
+/** The warning for a commit that a region lacks while no list of readers is in force: before an upgrade ends, or under force-open. */
 export const NOT_EVERYWHERE: Buffer = errorResponse(
   'WARNING',
   new SqlError(
@@ -81,8 +80,11 @@ async function awaitReader(server: ServerConnection, signal: AbortSignal, node =
 export interface GlobalRowsQuestion {
   /** The queries, grouped by transaction. Each transaction must commit before the next begins. */
   readonly transactions: readonly (readonly Buffer[])[]
-  /** Takes the rows of all these queries, and resolves to whether every region with sessions has the commit. It may wait. */
-  isEverywhere(rows: readonly Row[]): Promise<boolean>
+  /**
+   * Takes the rows of all these queries, and resolves as {@link awaitEverywhere}. Undefined if the near reader is slow, so
+   * that the home must be asked again.
+   */
+  isEverywhere(rows: readonly Row[]): Promise<boolean | undefined>
 }
 
 /**
@@ -91,11 +93,10 @@ export interface GlobalRowsQuestion {
  *
  * The setting `meridian.near_reader` makes the home leave the near reader out, and `isEverywhere` polls that one for a receipt
  * instead. This saves a round trip between regions: the rows reach the near reader together with the home's response, whereas
- * its confirmation would have to travel to the home and back. A home whose `meridian` schema is that of version 0.6.0 ignores
- * the setting, and waits for all regions.
+ * its confirmation would have to travel to the home and back.
  */
-export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion {
-  const near = nearReader(session)
+export function globalRowsQuestion(session: SessionContext, watchesNear = true): GlobalRowsQuestion {
+  const near = watchesNear ? nearReader(session) : undefined
   const leaveOut = statement(`select 'near', pg_catalog.set_config('meridian.near_reader', $1, true)`, [
     near?.node ?? '',
   ])
@@ -105,30 +106,38 @@ export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion 
     async isEverywhere(rows) {
       const valuesOf = (kind: string): Row => rows.find(([first]) => first === kind)?.slice(1) ?? []
       // `awaited` is a boolean column, so true is `t`. `near is behind` is the text of a setting, so true is `true`.
-      if (valuesOf('awaited')[0] !== 't') return false
+      const [awaited] = valuesOf('awaited')
+      if (awaited === undefined)
+        throw new SqlError(SQLSTATE.outcomeUnknown, 'a region has not confirmed its global rows (see meridian status)')
+      if (awaited !== 't') return false
       if (near === undefined || valuesOf('near is behind')[0] !== 'true') return true
-      return await awaitReceipt(session, near.address, valuesOf('near receipt'))
+      return (await awaitReceipt(session, near.address, valuesOf('near receipt'))) || undefined
     },
   }
 }
 
 /**
- * Waits after a commit of global rows at the home, until every region with sessions has them.
+ * Waits after a commit of global rows at the home, until every region that may read them has them.
  *
  * @param more the queries for the session's settings and prepared statements, if those should be read in the same round trip
- * @returns false if a region is too slow, or unreachable
+ * @returns false if a region is late, and no list of readers is in force
+ * @throws SqlError 08007 if a reader has neither confirmed the rows nor lost its right to read
  */
 export async function awaitEverywhere(session: SessionContext, more: readonly Buffer[]): Promise<boolean> {
   // If the queries were sent right behind the COMMIT, and the wait has run there, their rows are used.
   const early = await session.receipt.takeGlobal()
-  if (early?.rows.some(([kind]) => kind === 'awaited') === true) return await early.question.isEverywhere(early.rows)
-  const [{ server }, question] = [session, globalRowsQuestion(session)]
-  const messages = question.transactions.flatMap((queries) => [...beginOwn(server), ...queries, COMMIT])
-  const rows = await session.step((signal) =>
-    askOwn(server, signal, () => server.ask([...messages, ...more], signal)).catch(unlessRefused),
-  )
-  if (rows !== undefined && more.length > 0) session.upstream.noteState(rows)
-  return await question.isEverywhere(rows ?? [])
+  const hasWaited = early?.rows.some(([kind]) => kind === 'awaited') === true
+  const { server } = session
+  const ask = async (question: GlobalRowsQuestion): Promise<boolean | undefined> => {
+    const messages = question.transactions.flatMap((queries) => [...beginOwn(server), ...queries, COMMIT])
+    const rows = await session.step((signal) =>
+      askOwn(server, signal, () => server.ask([...messages, ...more], signal)),
+    )
+    if (more.length > 0) session.upstream.noteState(rows)
+    return await question.isEverywhere(rows)
+  }
+  const first = await (hasWaited ? early.question.isEverywhere(early.rows) : ask(globalRowsQuestion(session)))
+  return (first ?? (await ask(globalRowsQuestion(session, false)))) === true
 }
 
 /**
@@ -158,7 +167,9 @@ async function awaitReceipt(session: SessionContext, address: string, [node = ''
     // milliseconds, so at first each turn asks for a new poll. Later, the waiting sessions share their polls.
     const nowMs = systemClock.nowMs()
     await copy.next('reader', nowMs - startMs < COPY_EVERY_MS ? nowMs : startMs, COPY_EVERY_MS, ended.signal)
-    if ((copy.view?.receipts[node] ?? 0) >= Number(lsn)) return true
+    // A database that has taken the global rows over applies the receipt, but not the rows.
+    const { receipts = {}, homeNode = node } = copy.view ?? {}
+    if ((receipts[node] ?? 0) >= Number(lsn)) return homeNode === node
     const waitedMs = systemClock.nowMs() - startMs
     if (waitedMs > NEAR_WAIT_MS) return false
     await systemClock.sleep(Math.min(waitedMs, COPY_EVERY_MS), ended.signal)

@@ -34,9 +34,19 @@ function waitsOf(session: SessionContext): Wait[] | undefined {
   // There are up to two waits: for tenant rows to reach this region's database, and for global rows to reach all regions.
   // `requests` is undefined unless the transaction has committed global rows.
   const tenantRowsWait = session.router.commitWait()
-  const requests = session.transaction.globalWrite.end()
+  const requests = session.transaction.globalWrite.end() ?? (mayBeRetry(session) ? [] : undefined)
   if (requests === undefined) return tenantRowsWait && [tenantRowsWait]
   return [() => awaitGlobalRows(session, requests), ...(tenantRowsWait ? [tenantRowsWait] : [])]
+}
+
+/**
+ * Whether an UPDATE or DELETE at the home has found no global row to change. It may repeat one whose outcome was unknown, and
+ * which a reader still lacks, so it waits as if it had changed the row itself.
+ */
+function mayBeRetry({ router, destinations, server }: SessionContext): boolean {
+  if (!router.write.hasSearchedGlobal) return false
+  const home = destinations.find(destinations.homeKey)
+  return typeof home !== 'string' && home.clientAddress === server.address
 }
 
 /**

@@ -221,6 +221,11 @@ export class AgentRun {
     return this.#leases.stops.begin(who)
   }
 
+  /** Resolves when the fence has the leases as they are now. */
+  passOnLeases(): Promise<void> {
+    return this.#leases.passOn()
+  }
+
   /** Gives up the region leases and stops all writes, for a failure drill. See `FaultGateOptions.hold`. */
   async hold(): Promise<void> {
     this.#leases.drop()

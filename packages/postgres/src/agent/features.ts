@@ -8,6 +8,7 @@ import { AssumptionWatch } from '../assumptions/watch.ts'
 import { ClaimKeeper } from '../claims/claim-keeper.ts'
 import { LostClaims } from '../claims/lost-claims.ts'
 import { NewTenants } from '../global/new-tenants.ts'
+import { ReaderKeeper } from '../global/reader-keeper.ts'
 import { ReferenceChecker } from '../global/reference-checker.ts'
 import { Sweeper } from '../global/sweeper.ts'
 import { Coordinator } from '../mixed/coordinator.ts'
@@ -86,6 +87,16 @@ const globalTables: Open = (run, { config: { database: address, clock, log } }) 
     watches: [...sweeper.watches, checker.watch, mixedWriteCounter(run, clock, log)],
     notes: () => [...sweeper.notes, ...tenants.notes],
   }
+}
+
+/** Renews the right to read global rows. At the home, it also keeps the list of the databases that have that right. */
+const readers: Open = (run, { config: { nodeId: self, regionServers: servers, clock, log }, pool }) => {
+  const { session, pulse } = run
+  const [assignments, passOnLeases] = [() => run.assignments, () => run.passOnLeases()]
+  const { peers } = run.reconciler
+  const keeper = new ReaderKeeper({ self, session, peers, pulse, assignments, passOnLeases, pool, servers, clock, log })
+  run.readings.on('state', () => keeper.look())
+  return { loops: [(signal) => keeper.run(signal)], breaches: () => keeper.notes }
 }
 
 /** Commits the transactions that write both a tenant of this database and the global rows of another, and the reverse. */
@@ -178,6 +189,7 @@ export const FEATURES: readonly Open[] = [
   standbySlots,
   quarantine,
   globalTables,
+  readers,
   mixedTransactions,
   claims,
   assumptions,

@@ -57,10 +57,11 @@ const CLAIM_LOCKED: MixedRefusal = { ...LOCKED, schema: MIXED.homeIsMoving }
 /** Whether the home has refused only because of other transactions that are still running. */
 export const isBusy = (refusal: MixedRefusal): boolean => [OVERLOADED, LOCKED, CLAIM_LOCKED].includes(refusal)
 
-/** Waits until the node $1 has replicated the home's commits. Without an argument, the function waits for all regions with sessions. */
+/** Waits until the node $1 has replicated the home's commits. Without an argument, the function waits for all listed readers. */
 const AWAIT_ORIGIN = 'select meridian.await_readers($1)'
-/** Both waits. The results are added, because AND would skip the wait for the other regions if that for the origin timed out. */
-const AWAIT_ALL = `${AWAIT_ORIGIN}::integer + meridian.await_readers()::integer = 2`
+/** Both waits. The origin may not be listed yet, and then reads no global rows that it lacks, so its result does not count. */
+const AWAIT_ALL =
+  'select * from (select meridian.await_readers() offset 0) listed where meridian.await_readers($1) is not null'
 
 const upgraded = new WeakSet<Database>()
 
@@ -71,8 +72,12 @@ export async function isOldHome(db: Database): Promise<boolean> {
 }
 
 /** Opens a connection whose commits wait for the synchronous standbys inside the database's region. */
-export async function connectForCommits(address: DatabaseAddress, signal: AbortSignal): Promise<Client> {
-  const options = { applicationName: 'meridian peer', statementTimeoutMs: VOTE_MS_MAX, pipeline: true }
+export async function connectForCommits(
+  address: DatabaseAddress,
+  signal: AbortSignal,
+  statementTimeoutMs = VOTE_MS_MAX,
+): Promise<Client> {
+  const options = { applicationName: 'meridian peer', statementTimeoutMs, pipeline: true }
   const client = await connectUntil(address, options, signal)
   // If this region falls silent, its open transaction must not keep its locks at the home.
   const settings = `${WAIT_INSIDE_REGION}; set idle_in_transaction_session_timeout = ${VOTE_MS_MAX}`
@@ -154,17 +159,18 @@ export async function commitAt(
   return before.rows[0]?.hasLease === true ? 'committed' : 'unsure'
 }
 
-/** Who must have replicated the home's commits: only the origin, or also all regions that have sessions of applications. */
+/** Who must have replicated the home's commits: only the origin, or also all that may read global rows. */
 export type Readers = 'origin' | 'all'
 
 /**
- * Returns whether the readers have got all earlier commits in time. This can take seconds, so it needs a connection of its own.
+ * Returns whether the readers have got all earlier commits in time, or undefined if a listed reader may read without them. This
+ * can take seconds, so it needs a connection of its own.
  * `ask_readers` makes each of the home's subscribers flush and confirm its position at once.
  */
-export async function awaitReadersAt(db: Database, origin: string, readers: Readers): Promise<boolean> {
+export async function awaitReadersAt(db: Database, origin: string, readers: Readers): Promise<boolean | undefined> {
   const [, isReplicated] = await Promise.all([
     db.query('select meridian.ask_readers()'),
     value<boolean>(db, readers === 'origin' ? AWAIT_ORIGIN : AWAIT_ALL, [origin]),
   ])
-  return isReplicated === true
+  return isReplicated
 }

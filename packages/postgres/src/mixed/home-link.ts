@@ -7,6 +7,7 @@ import { PREPARED_TRANSACTIONS } from '../db/connection-slots.ts'
 import { Connections, shared } from '../db/connections.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
+import { READERS_WAIT_MS } from '../stored/sql/readers-sql.ts'
 import {
   awaitReadersAt,
   commitAt,
@@ -79,8 +80,8 @@ export class HomeLink {
   /** The ids of the running requests for which {@link hasMerged} is true. */
   readonly #merged = new Set<string>()
   readonly #tripsMs: number[] = []
-  /** One wait for replication that many commits share: until the `origin` has the rows, or `all` regions with sessions have. */
-  readonly #awaitTogether: Readonly<Record<Readers, () => Promise<boolean>>>
+  /** One wait for replication that many commits share: until the `origin` has the rows, or `all` readers have. */
+  readonly #awaitTogether: Readonly<Record<Readers, () => Promise<boolean | undefined>>>
   #opening: Promise<Lane> | undefined
   #ownWaits = 0
 
@@ -93,9 +94,9 @@ export class HomeLink {
     this.#peer = peer
     this.#clock = clock
     this.#signal = signal
-    this.#pool = new Connections(() => connectForCommits(peer.address, signal))
+    this.#pool = new Connections(() => connectForCommits(peer.address, signal, 2 * READERS_WAIT_MS))
     this.#places = new Places(PREPARED_TRANSACTIONS, clock)
-    const together = (readers: Readers): (() => Promise<boolean>) =>
+    const together = (readers: Readers): (() => Promise<boolean | undefined>) =>
       shared(() => this.use((db) => awaitReadersAt(db, origin, readers)))
     this.#awaitTogether = { origin: together('origin'), all: together('all') }
   }
@@ -160,8 +161,8 @@ export class HomeLink {
   /**
    * Commits or rolls back the prepared transaction. After a commit, it waits for the replication of the rows:
    *
-   * - The application's global rows must reach the origin and all regions with sessions. The result is then `replicated`, and after a
-   *   timeout `committed`.
+   * - The application's global rows must reach the origin and all listed readers. The result is then `replicated`, and after a
+   *   timeout `unsure`. Without such a list, a timeout gives `committed`.
    * - Claims alone, which no application reads, must reach only the origin, and give `replicated` even after a timeout.
    * - Merged claims need no wait, because the origin's next write does not depend on its replica of them.
    *
@@ -177,7 +178,8 @@ export class HomeLink {
     const [outcome, isReplicated] = needsNoCopy
       ? [await this.#inLane(1, (db) => commitAt(db, gid, id)), true]
       : await this.#commitAndAwait(gid, id, hasOnlyClaims ? 'origin' : 'all')
-    return outcome === 'committed' && (hasOnlyClaims || isReplicated) ? 'replicated' : outcome
+    if (outcome !== 'committed' || (!hasOnlyClaims && isReplicated === false)) return outcome
+    return hasOnlyClaims || isReplicated === true ? 'replicated' : 'unsure'
   }
 
   /** Forgets a request, and gives its place to the next. */
@@ -191,7 +193,7 @@ export class HomeLink {
     gid: string,
     id: string,
     readers: Readers,
-  ): Promise<[Awaited<ReturnType<typeof commitAt>>, boolean]> {
+  ): Promise<[Awaited<ReturnType<typeof commitAt>>, boolean | undefined]> {
     if (this.#ownWaits >= OWN_WAITS_MAX)
       return [await this.#inLane(1, (db) => commitAt(db, gid, id)), await this.#awaitTogether[readers]()]
     this.#ownWaits++

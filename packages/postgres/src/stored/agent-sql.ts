@@ -20,6 +20,7 @@ import { MATERIALIZED_VIEW_SQL } from './sql/materialized-view-sql.ts'
 import { OUTAGE_SQL } from './sql/outage-sql.ts'
 import { PROOF_SQL } from './sql/proof-sql.ts'
 import { PROXY_SQL } from './sql/proxy-sql.ts'
+import { DROP_UNREAD_SQL } from './sql/readers-sql.ts'
 import { RECEIVER_SQL } from './sql/receiver-sql.ts'
 import { REPLAY_SQL } from './sql/replay-sql.ts'
 import { ROLE_SQL } from './sql/role-sql.ts'
@@ -93,7 +94,7 @@ begin
 exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
-${ONLY_AGENT_SQL}${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${tenantParentsSql(type)}${claimSql(type)}${claimTriggerSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
+${ONLY_AGENT_SQL}${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${DROP_UNREAD_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${tenantParentsSql(type)}${claimSql(type)}${claimTriggerSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
 
 /**
  * Recreates Meridian's unlogged sequences if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

@@ -24,8 +24,8 @@ export const REFRESH_REFERENCES = `do $$ begin
       and (c.tenant_column, c.tenant_number, c.via_column, c.via_number) <> (t.attname, t.attnum, v.attname, v.attnum);
 end $$`
 
-/** Unlogged tables with OIDs of tables, or with positions in the WAL. A crash empties them too, but a dump has their rows. */
-const UNLOGGED = ['mixed_write', 'mixed_count', 'mixed_since', 'tenant_change', 'tenant_change_count', 'overdue_reader']
+/** Unlogged tables with OIDs of tables. A crash empties them too, but a dump has their rows. */
+const UNLOGGED = ['mixed_write', 'mixed_count', 'mixed_since', 'tenant_change', 'tenant_change_count']
 
 /**
  * Run this once in a database that was restored from a dump. It empties the tables whose numbers have lost their meaning, and

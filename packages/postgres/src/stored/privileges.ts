@@ -31,7 +31,7 @@ export const PUBLIC_FUNCTIONS = {
    * SECURITY DEFINER functions that a proxy calls with an application's login. They record or request only what a session
    * through a proxy causes too, such as a confirmation that other regions have applied a commit.
    */
-  definersOfProxies: 'ask_readers ask_receipt await_readers note_reader note_session watch_copy',
+  definersOfProxies: 'ask_readers ask_receipt await_readers global_obstacle note_session watch_copy',
 } as const
 
 /** The tables and sequences that every role may use, by their privileges. */

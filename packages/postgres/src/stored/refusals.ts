@@ -52,6 +52,14 @@ export const STORED_REFUSALS = {
     message: 'meridian: this transaction writes global rows of {table} and {use}',
     hint: 'Its tenant is not at the home. Write the global rows in a transaction of their own.',
   },
+  'direct-global-write': {
+    code: '0A000',
+    when: 'A session that bypasses the proxies writes global rows, while another region owns tenants. Its commit could not wait until that region has the rows.',
+    message: 'meridian: global rows of {table} can only be written through a proxy, because other regions read them',
+    hint: 'Connect through a proxy.',
+    remedy:
+      'Connect through a proxy. To accept that other regions may miss the write for a moment, and that a takeover may lose it, give the session an `application_name` that begins with `meridian`.',
+  },
   'prepare-mixed': {
     code: '0A000',
     when: 'A transaction that has written global rows or claimed unique values outside the home ends with `PREPARE TRANSACTION`.',

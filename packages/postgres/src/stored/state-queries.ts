@@ -211,3 +211,7 @@ export function isBefore(a: Position, b: Position): boolean {
   if (a.generation !== b.generation) return a.generation < b.generation
   return a.n === b.n ? (a.lsn ?? Infinity) < (b.lsn ?? 0) : a.n < b.n
 }
+
+/** The id of the present run of the server. Undefined until the check for a restore has passed. */
+export const bootOf = ({ standing, boots }: Overview): string | undefined =>
+  standing === 'resumed' ? boots.find(({ endedMs }) => endedMs === null)?.id : undefined

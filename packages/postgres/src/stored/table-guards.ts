@@ -7,7 +7,7 @@ import { namesIn, WRITTEN_BY_PUBLIC } from './privileges.ts'
 
 /** The tables that are written for each transaction or heartbeat, and hold neither SQL nor the name of a table to act on. */
 const UNGUARDED = namesIn(
-  `applied_mixed claim commit_turn drawn echo mark mixed_decision mixed_receipt overdue_reader pending_claim proof proxy_session
+  `applied_mixed claim commit_turn drawn echo mark mixed_decision mixed_receipt pending_claim proof proxy_session
     signal unclaimed_write worker_restart`,
   ...WRITTEN_BY_PUBLIC,
 )

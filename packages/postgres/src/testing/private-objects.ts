@@ -11,14 +11,14 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   assign_claim can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
   claim_branches claim_key claim_values compile_claims create_claim_trigger
   claims_for commit_mixed compile_child compile_children continues copies_in coverage
-  decision_for declare_unread doubt durable
+  decision_for doubt durable
   echoes end_blocker end_stream exempt_names
   first_gap follow follow_exemptions follow_value
-  give_up_tenant global_parents guard_ddl guard_period
+  give_up_tenant global_parents global_right guard_ddl guard_period
   has_mark_after has_vote hmac hmac_pads
   id_sequences image_query image_sql index_keys index_shape insert_claim is_sound is_source is_upsert
   keep_barrier key_condition keys_to_tenants
-  leave_update_of list_sources log_changed_keys look_for_changes
+  lacking_readers leave_update_of list_sources log_changed_keys look_for_changes
   mark_cascade may_be_refused may_change_claim merge_claim missing_claim_triggers
   name_mixed names_of net_changes next_mark next_of next_version note_copy_writer note_due_references note_duplicate_handling note_restart note_unclaimed
   only_agent open_request outdated_claim_copies outdated_copies
@@ -32,7 +32,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   xor`)
 
 export const PRIVATE_RELATIONS = namesIn(`
-  agent applied_mixed
+  agent applied_mixed awaited_lsn
   boot burial
   changed_keys check_tickets checked_delete
   claim claim_doubt claim_key_place claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at copy_writer
@@ -46,12 +46,12 @@ export const PRIVATE_RELATIONS = namesIn(`
   mark materialized_view migration mixed_count mixed_decision mixed_forgotten mixed_receipt mixed_request
   mixed_secret mixed_since mixed_trip_ms mixed_votes
   named_checks
-  openings overdue_reader
+  openings
   packet packet_header parameters pending_claim proof proxy_session purges
-  read_at read_checks reader recalls restore restore_point role_record role_secret
+  read_checks reader reader_list recalls restore restore_point right_until role_record role_secret
   schema schema_step schema_version seen seen_before seen_catalog seen_n_seq signal stamp stream stuck_cascade
   successor
   taken tenant_change_count tentative_image tombstone
-  unchecked unclaimed_write unread_at unread_copy unrecorded uuid_key_rule
+  unchecked unclaimed_write unconfirmed_lsn unrecorded uuid_key_rule
   versions
   willing_until worker_restart`)

@@ -7,7 +7,9 @@ import {
   checkClusterVersion,
   formatKey,
   getOrInsert,
+  homeRangeEnd,
   inability,
+  isHomeOnly,
   isLostRange,
   isMeridianError,
   mayVanish,
@@ -17,6 +19,7 @@ import {
   rangeIsOpen,
   regionLeaseKey,
   SHARED_STREAMS_VERSION,
+  tenantTypeOf,
 } from '@meridian/topology'
 import type {
   InPool,
@@ -49,6 +52,9 @@ const CUTS_MAX = 3
 const QUICK_MS = 1000
 /** A cut or a join at more keys waits for the owners after each pass. */
 const UNPACED_KEYS_MAX = 32
+/** A move of tenants cuts the global rows off before it begins. After any other change, this waits for the operator's next step, ms. */
+const SHARED_HOME_MS = 30_000
+const HOME_RANGE = operationId('home-range')
 const PAGES_WAIT = { everyMs: 50, limitMs: 10_000 }
 
 interface RangeBoundsOptions {
@@ -65,6 +71,8 @@ interface RangeBoundsOptions {
 /** Cuts and joins ranges whose nodes have the ability `relabel`. A server of any region may do it. */
 export class RangeBounds {
   readonly #options: RangeBoundsOptions
+  /** By keyspace: since when its global rows have lacked the range of their own that they need. */
+  readonly #sharedSinceMs = new Map<KeyspaceName, number>()
 
   constructor(options: RangeBoundsOptions) {
     this.#options = options
@@ -72,13 +80,12 @@ export class RangeBounds {
 
   /** The nodes of all regions count, because the range may move to any of them. */
   canRelabel(range: InPool): boolean {
+    return range.pool !== undefined && poolCan(this.#allNodes(), range, 'relabel')
+  }
+
+  #allNodes(): NodeRecord[] {
     const { globalView, nodesOf } = this.#options
-    if (range.pool === undefined) return false
-    return poolCan(
-      [...globalView.regions.keys()].flatMap((region) => [...(nodesOf(region) ?? [])]),
-      range,
-      'relabel',
-    )
+    return [...globalView.regions.keys()].flatMap((region) => [...(nodesOf(region) ?? [])])
   }
 
   /** @throws MeridianError KEYSPACE_UNKNOWN, VERSION_MISMATCH, INVALID_ARGUMENT, TOO_MANY_SHARDS */
@@ -145,13 +152,14 @@ export class RangeBounds {
     return dryRun ? undefined : this.#mutate(joinOf(keyspace, [bound]), signal)
   }
 
-  /** Removes the bounds that nobody needs any more, until `signal` aborts. */
+  /** Removes the bounds that nobody needs any more, and makes the one that global rows need, until `signal` aborts. */
   async keepJoining(signal: AbortSignal): Promise<void> {
     const { globalView, clock } = this.#options
     for (let pauseMs = JOIN_EVERY_MS; ;) {
       await clock.sleep(pauseMs, signal)
       let [found, joined] = [0, 0]
       for (const keyspace of globalView.isRestoring ? [] : globalView.ranges.keyspaces()) {
+        await this.#separateHome(keyspace, signal)
         const bounds = this.#unneeded(keyspace)
         found += bounds.length
         // The bound between two questions is left out: its left range changes.
@@ -160,6 +168,26 @@ export class RangeBounds {
       }
       pauseMs = found > 0 && joined === 0 ? Math.min(JOIN_EVERY_MS_MAX, 2 * pauseMs) : JOIN_EVERY_MS
     }
+  }
+
+  /** Whether another region could take the global rows over, which needs a range of their own. */
+  #needsHomeRange(keyspace: KeyspaceName): boolean {
+    const { globalView } = this.#options
+    const ranges = globalView.ranges.list(keyspace)
+    return globalView.readers(keyspace) !== undefined && ranges.some(({ owner }) => owner !== ranges[0]?.owner)
+  }
+
+  /** Cuts the global rows off in a keyspace that has got its second owner by an upgrade, a takeover or the transfer of a range. */
+  async #separateHome(keyspace: KeyspaceName, signal: AbortSignal): Promise<void> {
+    const { globalView, clock, log } = this.#options
+    const [first] = globalView.ranges.list(keyspace)
+    const type = first && !isHomeOnly(first) && this.#needsHomeRange(keyspace) && tenantTypeOf(this.#allNodes(), first)
+    if (!type) return void this.#sharedSinceMs.delete(keyspace)
+    if (clock.nowMs() - getOrInsert(this.#sharedSinceMs, keyspace, () => clock.nowMs()) < SHARED_HOME_MS) return
+    await this.cut(keyspace, [homeRangeEnd(type)], HOME_RANGE, signal).catch((error: unknown) => {
+      if (!isMeridianError(error) || signal.aborted) throw error
+      log.info({ err: error, keyspace }, 'the global rows have no range of their own yet')
+    })
   }
 
   /** The keys that are no bounds of the job yet, and why some of them cannot become one now. */
@@ -204,7 +232,11 @@ export class RangeBounds {
     if (clusterVersion < SHARED_STREAMS_VERSION || !this.canRelabel(all[0] ?? {})) return bounds
     let left: RangeDescriptor | undefined
     for (const right of all) {
-      if (left?.end === right.start && mayVanish(left, right, this.#hasEnded))
+      if (
+        left?.end === right.start &&
+        mayVanish(left, right, this.#hasEnded) &&
+        !(isHomeOnly(left) && this.#needsHomeRange(keyspace))
+      )
         bounds.push({ key: right.start, left, right })
       left = right
     }

@@ -5,6 +5,7 @@ import {
   NodeOperationServiceDefinition,
   NodeQuestionServiceDefinition,
   NodeServiceDefinition,
+  ReaderServiceDefinition,
   RelayServiceDefinition,
   SynchronousServiceDefinition,
 } from '@meridian/protocol'
@@ -26,6 +27,7 @@ export const nodes = feature<{ readonly staleLeaders: StaleLeaders }>({
     implement(NodeServiceDefinition, regional.node),
     implement(SynchronousServiceDefinition, global.synchronous),
     implement(EndlessLeaseServiceDefinition, global.endless),
+    implement(ReaderServiceDefinition, global.readers),
     implement(RelayServiceDefinition, regional.relay),
     implement(NodeQuestionServiceDefinition, {
       askNode: (request, { signal }) => Promise.try(() => parts().questions.answer(request, signal)),

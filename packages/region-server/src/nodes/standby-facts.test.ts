@@ -1,5 +1,5 @@
 import type { OtherRegions } from '@meridian/region'
-import { nodeId, rangeId, regionId } from '@meridian/topology'
+import { EMPTY_KEY, homeRangeEnd, nodeId, rangeId, regionId } from '@meridian/topology'
 import type { NodeRecord, Page } from '@meridian/topology'
 import { packedSamples, pageSample, rangeSample } from '@meridian/topology/testing'
 import { expect, test } from 'vitest'
@@ -103,4 +103,23 @@ test.each([
     lagOf: () => ({ lagMs: 0, lagMsMax: 0, synchronous: true, isSteady }),
   })
   expect([facts.synchronous, facts.outOfStep]).toEqual([why === undefined, why && expect.stringContaining(why)])
+})
+
+test.each([
+  ['a listed reader', {}, {}, {}, [true, true]],
+  ['one that is leaving', { leaving: true }, {}, {}, [undefined, true]],
+  ['one whose server has restarted', { boot: 'earlier' }, {}, {}, [undefined, true]],
+  ['another region', { region: US }, {}, {}, [undefined, true]],
+  ['a copy that does not follow the present generation', {}, { isSteady: false }, {}, [undefined, true]],
+  ['an owner that is forced open', {}, { ownerForced: 'until noon' }, {}, [undefined, true]],
+  ['a generation that the home has not vouched for', {}, {}, { generation: 5n }, [undefined, undefined]],
+  ['a range with tenants', {}, {}, { end: EMPTY_KEY }, [undefined, undefined]],
+])('who may take the global rows over: %s', (_, reader, lag, change, expected) => {
+  const range = { ...rangeSample(1), start: EMPTY_KEY, end: homeRangeEnd('bigint'), generation: 4n, ...change }
+  const record = { takeableGeneration: 4n, readers: [{ region: EU, boot: 'b', leaving: false, ...reader }] }
+  const { isListedReader, hasNoBudget } = factsOf(EU, copyOn('abc'), {
+    globalView: { range: () => range, readers: () => record },
+    lagOf: () => ({ lagMs: 0, lagMsMax: 0, isSteady: true, globalRows: { missing: false, boot: 'b' }, ...lag }),
+  })
+  expect([isListedReader, hasNoBudget]).toEqual(expected)
 })

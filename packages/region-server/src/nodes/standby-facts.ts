@@ -1,7 +1,7 @@
-import type { GlobalView, StandbyFacts, SynchronousRecord } from '@meridian/global'
+import type { GlobalView, ReaderRecord, StandbyFacts, SynchronousRecord } from '@meridian/global'
 import { shardsStopped } from '@meridian/region'
 import type { OtherRegions, RegionView } from '@meridian/region'
-import { getOrInsert, hasRoom, nodesIn, poolObjection, rangeIsOpen } from '@meridian/topology'
+import { getOrInsert, hasRoom, isHomeOnly, nodesIn, poolObjection, rangeIsOpen } from '@meridian/topology'
 import type { InPool, NodeRecord, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { Trouble } from './copy-troubles.ts'
 import { heirObjection } from './schema-gate.ts'
@@ -19,7 +19,7 @@ const UNHEARD_MS_MAX = 15_000
 const DOWN: Trouble = { state: 'unknown', why: 'its node is down' }
 
 export interface StandbySources {
-  readonly globalView: Pick<GlobalView, 'range'> & Partial<Pick<GlobalView, 'synchronous' | 'isEndless'>>
+  readonly globalView: Pick<GlobalView, 'range'> & Partial<Pick<GlobalView, 'synchronous' | 'isEndless' | 'readers'>>
   readonly regionView: Pick<RegionView, 'pages'>
   readonly others: Pick<OtherRegions, 'standbyPages' | 'ageMs'>
   /** Undefined: the region was never heard of. */
@@ -80,6 +80,7 @@ export function standbyFactsOf(
       ...(lag === undefined ? {} : { lagging: lag > LAG_ENTRIES_MAX }),
       ...(inTime && { ...inTime, lagging: inTime.lagMs > LAG_MS_MAX }),
       ...(recorded && stepOf(recorded, region, inTime)),
+      ...(descriptor && readerOf(globalView.readers?.(descriptor.keyspace), descriptor, region, inTime)),
       ...(inTime?.ownerForced !== undefined && {
         synchronous: false,
         isInStep: false,
@@ -112,6 +113,19 @@ function stepOf(
   return lag?.isSteady === true
     ? { synchronous: true, isInStep: true }
     : lacks('is not known to get the synchronous commits of this range')
+}
+
+/** The list vouches for one run of the reader's server, and the reader for its copy. */
+function readerOf(
+  record: ReaderRecord | undefined,
+  range: RangeDescriptor,
+  region: RegionId,
+  lag: StandbyLag | undefined,
+): Partial<StandbyFacts> {
+  if (record?.takeableGeneration !== range.generation || !isHomeOnly(range)) return {}
+  const isListed = record.readers.some((it) => it.region === region && !it.leaving && it.boot === lag?.globalRows?.boot)
+  const hasAll = isListed && lag?.isSteady === true && lag.ownerForced === undefined
+  return { hasNoBudget: true, ...(hasAll && { isListedReader: true, synchronous: true, isInStep: true }) }
 }
 
 /** Only `StandbyFacts.trouble`. Each look at the health of a region asks it of all ranges. */

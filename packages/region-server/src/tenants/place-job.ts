@@ -1,12 +1,24 @@
 import { untilView } from '@meridian/global'
 import type { JobKind, JobRun, JobStep } from '@meridian/global'
-import { counted, formatTenant, isMeridianError, jobInputKey, keyspaceName } from '@meridian/topology'
+import {
+  counted,
+  EMPTY_KEY,
+  formatTenant,
+  homeRangeEnd,
+  isHomeOnly,
+  isMeridianError,
+  jobInputKey,
+  keyspaceName,
+  SAFE_DEFAULTS_VERSION,
+} from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
+import { globalTablesOf, hasGlobalRows } from '../home/database-tables.ts'
 import { withProgress } from '../jobs/job-progress.ts'
 import type { Progress } from '../jobs/job-progress.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { readGoals } from './goals.ts'
 import type { Goal } from './goals.ts'
+import { tenantKeyspace } from './keyspace.ts'
 import { findLeftover } from './leftovers.ts'
 import { Mover } from './mover.ts'
 import { hasForeignRule } from './next-step.ts'
@@ -53,7 +65,10 @@ async function place(placing: Placing): Promise<JobStep> {
   const { record, signal } = job
   const mover = new Mover(server, record, keyspace, signal)
   const moving = (note: string): void => tell({ phase: 'move', note })
-  if (record.phase === 'move') await mover.reach(goals, moving, isAborting)
+  if (record.phase === 'move') {
+    await separateHome(placing)
+    await mover.reach(goals, moving, isAborting)
+  }
   if (isAborting()) await abortTransfers(placing, mover)
   await untilView(server.globalView, () => mover.transfers().length === 0, signal)
   signal.throwIfAborted()
@@ -79,6 +94,24 @@ async function place(placing: Placing): Promise<JobStep> {
   return kept === undefined
     ? { phase: 'done', note: `${all} placed` }
     : { phase: 'failed', note: `${all} placed, but ${kept}` }
+}
+
+/**
+ * Gives the global rows a range of their own before a tenant leaves the home, so that its new region can take them over. If
+ * that fails now, `RangeBounds` makes up for it.
+ */
+async function separateHome({ server, job: { record, signal }, keyspace, goals }: Placing): Promise<void> {
+  const { ranges, clusterVersion } = server.globalView
+  const first = ranges.get(keyspace, EMPTY_KEY)
+  if (first === undefined || isHomeOnly(first) || clusterVersion < SAFE_DEFAULTS_VERSION) return
+  if (goals.every(({ to }) => to.owner === first.owner)) return
+  const tables = await globalTablesOf(server, first, signal)
+  if (tables === undefined || !hasGlobalRows(tables)) return
+  try {
+    await server.bounds.cut(keyspace, [homeRangeEnd(tenantKeyspace(server, keyspace).type)], record.operation, signal)
+  } catch (error) {
+    if (!isMeridianError(error) || signal.aborted) throw error
+  }
 }
 
 async function abortTransfers({ server, job: { record, signal } }: Placing, mover: Mover): Promise<void> {

@@ -80,6 +80,7 @@ const ROUTINE = [
   '/opening/',
   '/budget-hold/',
   '/endless/',
+  '/readers/',
   '/promise/',
   '/taking/',
   '/leader/last-move',

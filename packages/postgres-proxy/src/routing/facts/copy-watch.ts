@@ -44,7 +44,10 @@ const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
  *     2.5 s old, and grants none       13          13            10.5         9.7
  *     incomplete                       14          13            10.5         9.7
  */
-export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
+export interface CopyView extends Pick<
+  CopyStatus,
+  'isOn' | 'checksNamed' | 'homeNode' | 'state' | 'isUnread' | 'receipts'
+> {
   /** When the last poll was sent. */
   readonly polledAtMs: number
   /** When the proxy sent the last poll that found the copy complete. A move interrupts completeness for a moment. */
@@ -164,6 +167,7 @@ export function viewAfter(
     state,
     isUnread,
     receipts,
+    ...(status.homeNode !== undefined && { homeNode: status.homeNode }),
     polledAtMs: sentAtMs,
     globalAtMs: globalTimeAfter(before.globalAtMs, status, sentAtMs, expected),
   }

@@ -6,7 +6,7 @@ import type { ShardedTable } from '../../db/tables-file.ts'
 import { raiseSql, raiseSqlWith } from '../refusals.ts'
 import { SHARD_COVERAGE_SQL } from '../sql/coverage-sql.ts'
 import { KIND_SQL } from '../sql/kind-sql.ts'
-import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
+import { READERS_SQL } from '../sql/readers-sql.ts'
 import { refuseSql, uncatchableSql } from '../uncatchable.ts'
 import { admitCopiesSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
@@ -67,8 +67,7 @@ export { BASE_LOCKS } from './locks.ts'
  *   confirm.
  * - `lease_end` reads a lease sequence. `endsSql` turns the special value for a lease without an end into a time in the year
  *   9999.
- * - `open_token` tells a proxy whether a tenant may be written now. `HAS_CAUGHT_UP` delays that while this database may lack
- *   global rows whose write has already been acknowledged.
+ * - `open_token` tells a proxy whether a tenant may be written now.
  * - The included scripts add the table of `force-open`, by which an operator grants a lease (`FORCED_SQL`), the checks for
  *   tenants, global rows and changes of a row's tenant (`lookUpSql` to `UPDATE_OF_SQL`), and the functions that poll the shards
  *   (`CHANGES_SQL`, `WATCH_SQL`).
@@ -149,7 +148,7 @@ begin
     hint = ${hintSql('code')};
 end $$;
 ${lookUpSql(type)}
-${globalSql(type)}
+${READERS_SQL}${globalSql(type)}
 ${tenantChangeSql(type)}${UPDATE_OF_SQL}
 ${CHANGES_SQL}
 ${WATCH_SQL}
@@ -172,8 +171,7 @@ end $$;
 create or replace function meridian.open_token(tenant text) returns text language sql volatile
   return (select case when meridian.gauge('meridian.open_', gate) = opening
                        and meridian.gauge('meridian.until_', gate) > meridian.now_ms()
-                       and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms()
-                       and ${HAS_CAUGHT_UP} then token end
+                       and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms() then token end
           from (select gate, opening, token, high from meridian.shard
                 where low${exact} <= tenant::${type} order by low${exact} desc limit 1) below
           where gate is not null and (high is null or tenant::${type} < high${exact}));

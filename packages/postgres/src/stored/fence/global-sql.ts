@@ -7,7 +7,7 @@ import { raiseSql } from '../refusals.ts'
 import { refuseSql } from '../uncatchable.ts'
 import { hintSql } from './forced-sql.ts'
 import { IS_APPLICATION_LOCK } from './locks.ts'
-import { IS_NOTING } from './migrating.ts'
+import { IS_MIGRATING, IS_NOTING } from './migrating.ts'
 
 // The write checks for global rows, which belong to no tenant. Every region has these rows, but only one, the home, may
 // write them. The fence (the triggers that refuse writes to tenants owned elsewhere) treats them as rows of the lowest
@@ -178,7 +178,19 @@ begin
   if is_first then
     perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
     if meridian.stays_for_tenant(relation) then perform set_config('${TENTATIVE}', 'on', true);
-    else perform meridian.admit(${quoteText(homeTenant(type))}::${type}); end if;
+    else
+      perform meridian.admit(${quoteText(homeTenant(type))}::${type});
+      -- The commit of a proxy's session waits for the readers. Meridian's own sessions do that themselves where they must.
+      obstacle := meridian.global_obstacle(current_setting('${GLOBAL_WRITES.watched}', true) is distinct from 'on'
+        and current_setting('application_name') not like 'meridian%' and (${IS_MIGRATING}) is not true);
+      if obstacle = 'direct' then
+        ${raiseSql('direct-global-write', { table: 'relation' })};
+      elsif obstacle is not null and (${IS_MIGRATING}) is not true then
+        ${refuseSql('57P03', `'meridian: global writes wait for a region that does not confirm them'`)},
+          hint = 'Nothing has committed. See: meridian status';
+      end if;
+      obstacle := null;
+    end if;
   end if;
   if ${IS_TENTATIVE} then obstacle := meridian.mixed_obstacle(relation); end if;
   if obstacle is not null then

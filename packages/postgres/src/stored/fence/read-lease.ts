@@ -1,4 +1,3 @@
-import { UNREAD_SQL } from '../sql/unread-sql.ts'
 import { WATCH_OLD } from '../upgrade/old-fence.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 import { PROXY_SESSION_SQL } from './proxy-sessions.ts'
@@ -10,14 +9,12 @@ import { PROXY_SESSION_SQL } from './proxy-sessions.ts'
 const CHANNEL = 'meridian_read_lease'
 
 /** The function that proxies poll. It returns what has changed in the fence since this session's last call. */
-export const WATCH_SQL = `${UNREAD_SQL}${PROXY_SESSION_SQL}
+export const WATCH_SQL = `${PROXY_SESSION_SQL}
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
 declare
   seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');
   changes jsonb;
 begin
-  -- The home may have acknowledged global writes without waiting for this database. No read lease begins before they are here.
-  while not meridian.note_reader() loop perform pg_catalog.pg_sleep(0.005); end loop;
   changes := meridian.fence_changes(seen);
   if not (changes->'isOld')::boolean then
     perform set_config('meridian.seen', changes->>'version', false);

@@ -137,8 +137,6 @@ export const COPY_LEASE = {
  * - `is_sound` tells whether a stream has all tables, and has skipped nothing. Only then does its echo count.
  * - `echoes` vouches that this database has sent all commits of its ranges, which is true only while it holds their write
  *   leases. The test with `CALM` is a cheap proof that none has ended, and spares it reading each one.
- * - `declare_unread` has nothing to do with `isUnread`. It tells the home (the owner of the rows without a tenant) that this
- *   database has had no session for a while, so that writes of those rows need not wait for it.
  * - A sealed copy is one that no longer gets changes.
  * - An insert into `meridian.signal` is a message to all subscribers. Only its WAL record matters, so the row is deleted at once.
  *   `durable` makes the commit wait for the disk, but not for another region.
@@ -164,14 +162,14 @@ alter table meridian.proof add if not exists receipt numeric;
 create unlogged table if not exists meridian.echo (source text primary key, wall_ms bigint);
 
 -- The timestamps to echo. NULL while a range here has no write lease: another database may write it, unknown to these
--- marks. The result also carries the declaration that this database is unread.
+-- marks.
 create or replace function meridian.echoes() returns jsonb language plpgsql as $$
 begin
   if (${CALM} + (select version from meridian.fence)::bigint * ${CALM_STEP_MS} > meridian.now_ms()) is not true then
     if exists (select from (select distinct lease from meridian.shard where id is not null and state <> 'closed') groups
         where (meridian.lease_end(lease) > meridian.now_ms()) is not true) then return null; end if;
   end if;
-  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms) || meridian.declare_unread()
+  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms)
     from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2) where s.document ->> 'kind' = 'steady');
 end $$;
 ${COVERAGE_SQL}
@@ -223,7 +221,7 @@ begin
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts,
-    'followed', array(select document ->> 'source' from meridian.stream where coverage -> 'streams' ? name));
+    'followed', array(select document ->> 'source' from meridian.stream where coverage -> 'streams' ? name)) || meridian.global_right();
 end $$;
 
 -- The conditions of watch_copy, for single tenants. The copies and the receipts are read in one snapshot.

@@ -1,10 +1,9 @@
 import { GLOBAL_WRITES } from '../fence/global-sql.ts'
 import { raiseSql } from '../refusals.ts'
-import { READERS_SQL } from './readers-sql.ts'
 
 // The SQL that supports a proxy when it routes a write of global rows. These rows belong to no tenant. Only one database, the home,
 // writes them, and the others (readers) replicate them. So a proxy sends such a transaction to the home, and after the commit waits
-// for the readers (`READERS_SQL`). Otherwise a client could create a user, and then fail a foreign key to it in its own region.
+// for the readers (`readers-sql.ts`). Otherwise a client could create a user, and then fail a foreign key to it in its own region.
 //
 // This file adds `check_visit`, which a deferred trigger calls at the commit of a visit: a transaction that was routed to the home,
 // although it has named a tenant that another region may own. The function finds out from the transaction's table locks how it has used
@@ -32,7 +31,7 @@ const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog
  *   after the delete of a global row, which writes `meridian.tombstone`.
  * - Every other lock is refused.
  */
-export const PROXY_SQL = `${READERS_SQL}
+export const PROXY_SQL = `
 -- Runs at the commit of a transaction that was routed to the home. Unless the home owns its tenant, it has at best used a
 -- replica, and the owner knows nothing of its reads and locks. So row locks, serializable reads and reads without a replica
 -- are refused.

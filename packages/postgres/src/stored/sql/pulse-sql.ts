@@ -3,6 +3,7 @@ import { HAS_ENDED, IS_PROXY_ABSENT } from '../fence/proxy-sessions.ts'
 import { HAS_QUESTION } from '../global/mailbox-sql.ts'
 import { STREAM_NAME_PATTERN } from '../names.ts'
 import { COPY_ORIGIN_PREFIX } from '../own-writes.ts'
+import { AWAITED_LSN } from './readers-sql.ts'
 import { versionsOf } from './versions-sql.ts'
 
 // The inputs of the agent's watches: cheap digests that tell whether a check has to run. `pulse/pulse.ts` polls them.
@@ -70,6 +71,8 @@ export const INPUTS = {
   tombstones: { everyMs: 500, sql: whileAny('meridian.tombstone') },
   /** Whether a transaction waits for the agent to check its deletes of global rows. */
   questions: { everyMs: 0, sql: `case when not (${HAS_QUESTION}) then '' end` },
+  /** Whether a commit of global rows waits for a reader. */
+  awaitedReaders: { everyMs: 0, sql: `case when coalesce(${AWAITED_LSN}, 0) = 0 then '' end` },
   migration: { everyMs: 1_000, sql: versionsOf('meridian.migration') },
   claims: {
     everyMs: 1_000,

@@ -1,7 +1,6 @@
 import { BY_INDEX } from './copy-sql.ts'
 import { MARK_COLUMNS } from './mark-sql.ts'
 import { GLOBAL_ROWS_KEY } from './readers-sql.ts'
-import { UNREAD_KEY } from './unread-sql.ts'
 import { FORGET_RESTARTS, NOTE_RESTART } from './worker-restart-sql.ts'
 
 // The replica triggers with which an apply worker follows changes of ownership, even while no agent (the process that manages
@@ -173,7 +172,6 @@ declare
   m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
   is_next boolean;
-  unread text := new.mark -> 'echoes' ->> '${UNREAD_KEY}';
   global_stream text := new.mark ->> '${GLOBAL_ROWS_KEY}';
 begin
   if stream is null then return null; end if;
@@ -206,10 +204,6 @@ begin
   if is_next and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
       on conflict (source) do update set wall_ms = excluded.wall_ms;
-  end if;
-  if stream ->> 'kind' = 'steady' and unread is distinct from (select generation from meridian.unread_copy where node = stream ->> 'source') then
-    delete from meridian.unread_copy where node = stream ->> 'source';
-    insert into meridian.unread_copy select stream ->> 'source', unread where unread is not null;
   end if;
   if stream ->> 'kind' = 'steady' and global_stream is distinct from (select subscription from meridian.reader where node = stream ->> 'source') then
     delete from meridian.reader where node = stream ->> 'source';

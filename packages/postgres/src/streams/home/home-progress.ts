@@ -1,7 +1,7 @@
 import type { GlobalRowsPosition, ShardPosition } from '@meridian/protocol'
 import { overlapping } from '../../db/key-sets.ts'
 import { hasHome, homeKeys } from '../../stored/home-keys.ts'
-import { hasStream, isDoubted, isOwnership, positionOf, subscriptionOf } from '../../stored/state-queries.ts'
+import { bootOf, hasStream, isDoubted, isOwnership, positionOf, subscriptionOf } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, HomeProgress, Position } from '../../stored/state.ts'
 import { obstacleFinder } from '../obstacles.ts'
 import type { Obstacle } from '../obstacles.ts'
@@ -50,7 +50,7 @@ export function homeProgressOf(state: DatabaseState, n: number): HomeProgress | 
 export function globalRowsPosition(state: DatabaseState): GlobalRowsPosition | undefined {
   if (!state.hasGlobalRows) return undefined
   if (lacksGlobalRows(state)) return { missing: true }
-  return { missing: false, wallMs: lastPositionOf(state, atHome(state, state.copies))?.wallMs }
+  return { missing: false, wallMs: lastPositionOf(state, atHome(state, state.copies))?.wallMs, boot: bootOf(state) }
 }
 
 /** Whether the global rows here follow the home. They can, although another tenant of their range is set aside. */
@@ -62,6 +62,22 @@ export function followsHome(state: DatabaseState, obstacles: readonly Obstacle[]
     state.nowMs - positionOf(state, copy).wallMs <= FOLLOWING_MS_MAX &&
     obstacleFinder(obstacles, state)(homeKeys(state.keyType)) === undefined
   )
+}
+
+/**
+ * How far another database has the global rows of this home: the present run of its server, and the home's last mark there.
+ * Undefined unless its copy is sound, and keeps up.
+ */
+export function followingOf(
+  home: DatabaseState,
+  reader: DatabaseState | string | undefined,
+): { boot: string; n: number } | undefined {
+  if (typeof reader !== 'object') return undefined
+  const [own, copy, boot] = [atHome(home, home.copies), atHome(reader, reader.copies), bootOf(reader)]
+  if (own?.state !== 'leading' || copy?.state !== 'following' || boot === undefined) return undefined
+  const at = positionOf(reader, copy)
+  const isOfHome = at.term === own.position.term && at.boot === bootOf(home)
+  return isOfHome && followsHome(reader, []) ? { boot, n: at.n } : undefined
 }
 
 /** The position of a copy of the global rows. A void copy keeps its rows until a new one replaces them. */

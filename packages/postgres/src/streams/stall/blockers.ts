@@ -11,8 +11,8 @@ import type { Examiner } from './examiner.ts'
 // transaction that only refers to the row by a foreign key, such as an open insert of an order while the worker updates
 // its user. All tenants of the stream wait with it, and no setting of PostgreSQL changes that.
 
-/** How long a stream may wait for transactions of this database, ms. If it is synchronous, every commit of its source waits too. */
-export const STREAM_WAIT_MS = { asynchronous: 10_000, synchronous: 3_000 }
+/** How long a stream may wait for transactions of this database, ms. Exact reads and global writes wait with it. */
+export const STREAM_WAIT_MS = 3_000
 /** Once that limit is reached, how long the blockers get to finish while new transactions are held back. */
 const GRACE_MS = 1_000
 /** How long Meridian's proxy gets to roll a blocker back, before its backend is terminated. */

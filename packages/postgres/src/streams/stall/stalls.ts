@@ -114,9 +114,7 @@ export class Stalls {
   #waitLimitOf(local: DatabaseState, { stream, subscription }: StreamWatch): [number, number][] {
     const mark = markOf(local, stream.name)
     if (mark !== undefined && subscription.unready === 0 && local.nowMs - mark.wallMs < BEHIND_MS) return []
-    return [
-      [subscription.oid, STREAM_WAIT_MS[mark?.synchronous === this.#examiner.self ? 'synchronous' : 'asynchronous']],
-    ]
+    return [[subscription.oid, STREAM_WAIT_MS]]
   }
 
   #watchOf(local: DatabaseState, stream: Stream): StreamWatch | undefined {

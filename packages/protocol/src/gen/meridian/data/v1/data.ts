@@ -468,7 +468,11 @@ export interface GlobalRowsPosition {
     | number
     | undefined;
   /** The copy receives the global writes now, even if an obstacle stops another tenant of the first range. Absent: not known. */
-  following?: boolean | undefined;
+  following?:
+    | boolean
+    | undefined;
+  /** The present run of the node's database server, as the list of readers names it. Absent: not known. */
+  boot?: string | undefined;
 }
 
 /** How far a node is with the list of the writes that takeovers left behind in one log. */
@@ -4215,7 +4219,7 @@ export const ShardPosition: MessageFns<ShardPosition> = {
 };
 
 function createBaseGlobalRowsPosition(): GlobalRowsPosition {
-  return { missing: false, wallMs: undefined, following: undefined };
+  return { missing: false, wallMs: undefined, following: undefined, boot: undefined };
 }
 
 export const GlobalRowsPosition: MessageFns<GlobalRowsPosition> = {
@@ -4228,6 +4232,9 @@ export const GlobalRowsPosition: MessageFns<GlobalRowsPosition> = {
     }
     if (message.following !== undefined) {
       writer.uint32(24).bool(message.following);
+    }
+    if (message.boot !== undefined) {
+      writer.uint32(34).string(message.boot);
     }
     return writer;
   },
@@ -4267,6 +4274,14 @@ export const GlobalRowsPosition: MessageFns<GlobalRowsPosition> = {
             }
 
             message.following = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.boot = reader.string();
             continue;
           }
         }
