@@ -54,7 +54,7 @@ function personIn(sim: SimCluster) {
 async function played<T>(faults: readonly FaultStep[], play: (person: ReturnType<typeof personIn>) => Promise<T>) {
   let seen: Promise<T> | undefined
   const run = await runSeed(1, PROFILE, { faults, onFaults: (sim) => void (seen = play(personIn(sim))) })
-  expect(brokenOf(run)).toEqual([])
+  expect([...run.failures, ...brokenOf(run)]).toEqual([])
   return { run, seen: await seen }
 }
 
@@ -90,7 +90,7 @@ it('an owner that has not heard of a lower budget is not taken over', async () =
 it('a failover by hand waits for the budget from the last renewal, and not from the command', async () => {
   const { seen } = await played(cutAt(8000), async ({ regions, setPolicy, sleep, eastOwns }) => {
     await Promise.all([setPolicy('manual', 22_000n), sleep(24_000)])
-    const order = { region: 'us-east', reason: '', poweredOff: false, evenStranded: false, evenAlive: true }
+    const order = { region: 'us-east', reason: '', poweredOff: false, evenStranded: true, evenAlive: true }
     const [take] = (await regions.failOverRegion({ ...order, dryRun: true }, limits)).takes
     await regions.failOverRegion({ ...order, dryRun: false }, limits)
     const before = await eastOwns()

@@ -10,7 +10,6 @@ import {
   maxLagOf,
   rangeIsOpen,
   replicasOf,
-  samePolicy,
   spreadOf,
   statedPolicy,
 } from '@meridian/topology'
@@ -102,12 +101,17 @@ export function policySentence(policy: TakeoverPolicy): string {
   return `a standby takes over by itself, ${loss}`
 }
 
+const USUAL_POLICIES: ReadonlySet<string | undefined> = new Set(
+  [statedPolicy({}), statedPolicy({ failover: 'auto' }), statedPolicy({ maxLag: 'any' })].map(policyText),
+)
+
 const STATUS_TONES = { vacant: 'faint', active: 'good', moving: 'title', frozen: 'bad' } as const
 
 export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, lost?: LostRanges): string[] {
   if (ranges.length === 0) return ['no ranges']
-  // Usually all ranges have the default policy. Then the column is left out, so that keys have more room.
-  const anyPolicy = ranges.some((range) => !samePolicy(range, statedPolicy({})))
+  // Usually all ranges have one policy, without a figure of their own. Then the column is left out, so that keys have more room.
+  const [policy, ...others] = new Set(ranges.map(policyText))
+  const anyPolicy = others.length > 0 || !USUAL_POLICIES.has(policy)
   const anyPool = ranges.some(({ pool }) => pool !== undefined)
   const anySchema = ranges.some(({ minSchema }) => minSchema !== undefined)
   return tableLines(

@@ -158,7 +158,7 @@ async function outlastLeaders(
   const isShortened = (owner: RegionId): boolean =>
     haveShortened(nodesOf?.(owner), tombstone, view.record(deletedKey(keyspace))?.modRevision)
   while (clock.nowMs() < endMs && tombstone.owners?.every(isShortened) !== true)
-    await clock.sleep(Math.min(LOOK_EVERY_MS, endMs - clock.nowMs()), signal)
+    await clock.sleep(LOOK_EVERY_MS, signal)
   // A moratorium needs the promise of every region without a gap. So one moment without ours ends it for good.
   for (const region of view.regions.keys())
     while ((await promised(region, signal)) !== undefined) await clock.sleep(LOOK_EVERY_MS, signal)

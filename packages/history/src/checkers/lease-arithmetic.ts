@@ -12,7 +12,7 @@ const ROUNDING_MS = 0.001
  * Safety I11: leases are counted correctly. A check passes only before its deadline minus the guard. The deadline is at most
  * (sent + granted) of an acknowledged renewal of the same life of the node. For the region lease, the answer must also have
  * confirmed this range under this generation. `sent` comes from the sent renewal, not from its answer. No answer grants more
- * than L. A lease that the node has forgone allows no read. A witness of G saw the commit of every renewal that G acknowledged.
+ * than L, or the budget of its range. A lease that the node has forgone allows no read. A witness of G saw the commit of every renewal that G acknowledged.
  */
 export function checkLeaseArithmetic(history: readonly HistoryEvent[]): Verdict {
   const findings = new Findings()
@@ -63,10 +63,14 @@ class Grants {
       this.#note(`node ${node} ${nodeEpoch}`, grant)
       if (forgone !== true) this.#note(`relied ${node} ${nodeEpoch}`, grant)
     }
-    for (const { node, pinc, sentLocalMs, remainingMs, ranges, t } of eventsOf(history, 'rl.confirm')) {
-      const untilMs = sentLocalMs + Math.min(remainingMs, regionLeaseMs)
-      for (const { range, gen } of ranges) this.#note(`region ${node} ${pinc} ${range} ${gen}`, { t, untilMs })
-    }
+    const budgets = new Map<number, number>()
+    for (const { range, budgetMs = 0 } of eventsOf(history, 'g.commit'))
+      budgets.set(range, Math.max(budgetMs, budgets.get(range) ?? 0))
+    for (const { node, pinc, sentLocalMs, remainingMs, ranges, t } of eventsOf(history, 'rl.confirm'))
+      for (const { range, gen } of ranges) {
+        const untilMs = sentLocalMs + Math.min(remainingMs, Math.max(regionLeaseMs, budgets.get(range) ?? 0))
+        this.#note(`region ${node} ${pinc} ${range} ${gen}`, { t, untilMs })
+      }
   }
 
   /** The latest possible end of the lease of a check, on the node's clock; undefined: there was no lease. */

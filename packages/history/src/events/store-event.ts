@@ -98,6 +98,8 @@ export interface GCommitEvent {
   readonly merged?: { readonly shard: string; readonly origin: string; readonly ended: string }
   /** Absent means `auto`. */
   readonly failover?: 'auto' | 'manual'
+  /** How long its owner may write after a renewal, if that is longer than the region lease, ms. */
+  readonly budgetMs?: number
   /** A field that only the next release writes, and that this one does not know; absent: the record lacks it. */
   readonly later?: string
 }

@@ -151,6 +151,7 @@ function gCommitOf(range: RangeDescriptor, { inc, rev }: Instant): GCommitEvent 
     stamp: formatTimestamp(range.stamp),
     standbys: range.standbys,
     failover: range.failover,
+    ...(range.budgetMs > 0 && { budgetMs: range.budgetMs }),
     ...((range.residency ?? range.keyspaceResidency) && {
       rules: [range.residency, range.keyspaceResidency].filter((rule) => rule !== undefined),
     }),
