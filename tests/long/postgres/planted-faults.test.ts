@@ -70,6 +70,17 @@ async function moreUsers(run: string, count: number): Promise<void> {
   await waitFor('more users', async () => (await total()) >= before + count, PATIENT)
 }
 
+it('notices the old rows that a role reads once it has allowed them', async () => {
+  const alter = (change: string) => Promise.all([us, eu, ap].map(async (db) => db?.query(`alter role drill ${change}`)))
+  await alter(`set meridian.max_age = '1min'`)
+  const violated = await violatedBy((run) => moreUsers(run, 100))
+  await alter('reset meridian.max_age')
+  expect(violated).toMatchObject({
+    search: expect.stringContaining('missed'),
+    registers: expect.stringContaining('was acknowledged'),
+  })
+})
+
 it('notices damaged rows, leftovers, stale reads and wrong errors', async () => {
   const violated = await violatedBy(async (run) => {
     const one = (table: string, condition: string): string =>

@@ -20,7 +20,7 @@ export type SqlWrite =
   | 'counter'
   | 'register'
   | 'restricted'
-type SqlRead = 'sum' | 'next-request' | 'register-read'
+type SqlRead = 'sum' | 'next-request' | 'search' | 'register-read'
 
 /** The tables of the workload: rows of tenants, rows of tenants with a unique value, and global rows. @internal */
 export type SqlTable = 'entries' | 'values' | 'users'
@@ -57,12 +57,10 @@ export interface SqlOperationEvent extends SqlLane {
   /** The SQLSTATE. Empty if `ok`, or if the connection failed without one. */
   readonly code: string
   readonly error: string
-  /** The unique value, the name of the counter or register, or the id of the write that a next request looks for. */
+  /** The unique value, the name of the counter or register, or the id of the write that a next request or a search looks for. */
   readonly subject?: string
   /** The number that it wrote or read. */
   readonly value?: number
-  /** The answer came with a warning. */
-  readonly warned?: boolean
 }
 
 /** All faults have ended. Each lane must now succeed once more. */

@@ -28,8 +28,15 @@ const HEALING_MS_MIN = 30_000
 const WARM_UP_MS_MAX = 120_000
 /** At the end, unfinished operations get this long. */
 const GRACE_MS = 5000
-/** A region makes no further reads after writes while so many are unfinished. */
-const FOLLOWING_READS_MAX = 4
+/** A region makes no further reads of tenants' rows, or of global rows, while so many of that sort are unfinished. */
+const FOLLOWING_READS_MAX = 3
+/** The read that follows each kind of write. */
+const READS_AFTER: Readonly<Partial<Record<Lane['operation'], Lane['operation']>>> = {
+  register: 'register-read',
+  global: 'next-request',
+  mixed: 'next-request',
+  'routed-insert': 'search',
+}
 const ERROR_CHARS_MAX = 300
 
 /** A lane while it runs. */
@@ -44,7 +51,8 @@ interface Runner {
 /** The sessions in which a region reads what has just been written. */
 interface Reader {
   readonly sessions: SqlSessions
-  unfinished: number
+  /** Reads that wait for a lost owner must not keep the region from reading global rows. */
+  readonly unfinished: Record<'global' | 'tenants', number>
 }
 
 /** Makes every kind of write beside the transfers, and records what the clients see. */
@@ -85,7 +93,9 @@ export class AllWrites implements AsyncDisposable {
           return { lane, sessions: sessionsAt(proxy, named), count: 0, succeededAt: 0 }
         }),
     )
-    this.#readers = new Map(clients.map((proxy) => [proxy.region, { sessions: sessionsAt(proxy), unfinished: 0 }]))
+    this.#readers = new Map(
+      clients.map((proxy) => [proxy.region, { sessions: sessionsAt(proxy), unfinished: { global: 0, tenants: 0 } }]),
+    )
   }
 
   /** Resolves when each lane has worked once. The accounts of the transfers must exist. */
@@ -217,22 +227,22 @@ export class AllWrites implements AsyncDisposable {
     const done = await this.#send(sessions, { ...lane, subject }, number)
     if (done.status !== 'ok') return done
     runner.succeededAt = done.t0
-    if (lane.operation === 'register') this.#follow({ ...lane, operation: 'register-read' })
-    if (lane.operation === 'mixed' || lane.operation === 'global') {
-      // A tenant's rows need to be visible only in the writer's region, and global rows in all.
-      const regions = lane.operation === 'global' ? [...this.#readers.keys()] : [lane.region]
-      const region = regions[number % regions.length] ?? lane.region
-      this.#follow({ ...lane, operation: 'next-request', region, subject: done.id })
-    }
+    const operation = READS_AFTER[lane.operation]
+    if (operation === undefined) return done
+    // Each region in turn must see the write at once.
+    const regions = [...this.#readers.keys()]
+    const region = regions[number % regions.length] ?? lane.region
+    this.#follow({ ...lane, operation, region, subject: lane.subject || done.id })
     return done
   }
 
   /** Reads in another session, and does not wait: a reader in a lost region must not pause the writer. */
   #follow(read: Lane): void {
     const reader = this.#readers.get(read.region)
-    if (reader === undefined || reader.unfinished >= FOLLOWING_READS_MAX) return
-    reader.unfinished += 1
-    this.#track(this.#send(reader.sessions, read, 0).finally(() => (reader.unfinished -= 1)))
+    const sort = read.tenant === '' ? 'global' : 'tenants'
+    if (reader === undefined || reader.unfinished[sort] >= FOLLOWING_READS_MAX) return
+    reader.unfinished[sort] += 1
+    this.#track(this.#send(reader.sessions, read, 0).finally(() => (reader.unfinished[sort] -= 1)))
   }
 
   async #send(sessions: SqlSessions, lane: Lane, number: number): Promise<SqlOperationEvent> {
@@ -240,14 +250,9 @@ export class AllWrites implements AsyncDisposable {
     const { operation, region, range, tenant, subject } = lane
     const [id, t0] = [`op-${(this.#operations += 1)}`, recorder.now()]
     let attempt: Attempt | undefined
-    let warnings = 0
-    const onNotice = ({ severity }: { readonly severity: string | undefined }): void => {
-      if (severity === 'WARNING') warnings += 1
-    }
     const { status, code, error } = await sessions.run((db) => {
       attempt = { db, run, id, tenant, subject, number }
-      db.on('notice', onNotice)
-      return STATEMENTS[operation](attempt).finally(() => db.off('notice', onNotice))
+      return STATEMENTS[operation](attempt)
     })
     const event: SqlOperationEvent = {
       kind: 'sql',
@@ -261,7 +266,6 @@ export class AllWrites implements AsyncDisposable {
       error: error.slice(0, ERROR_CHARS_MAX),
       ...(subject !== '' && { subject }),
       ...(attempt?.value !== undefined && { value: attempt.value }),
-      ...(warnings > 0 && { warned: true }),
     }
     recorder.record(event)
     return event

@@ -51,6 +51,12 @@ const missed = (more?: More): SampleWrites =>
     operation('global', { range: 'global rows', id: 'op-901', ...more }),
     operation('next-request', { range: 'global rows', region: 'us', at: 21, subject: 'op-901', value: 0 }),
   )
+/** An insert in eu, which a search in us does not find. */
+const unfound = (more?: More): SampleWrites =>
+  having(
+    operation('routed-insert', { id: 'op-901', ...more }),
+    operation('search', { region: 'us', at: 20.2, subject: 'op-901', value: 0 }),
+  )
 const ORPHAN = changing('sql.verified', {
   orphans: ['meridian_drill_entries (tenant, run, name)=(2, drill-1, op-901)'],
 })
@@ -73,6 +79,15 @@ const PLANTED: readonly [string, SampleWrites, string][] = [
   ['an unanswered commit has left one half', having(operation('mixed', { ...UNKNOWN, present: ['users'] })), 'mixed'],
   ['one half is listed, and one is gone', having(operation('mixed', { present: [], listed: ['users'] })), 'mixed'],
   ['the next request misses a row', missed(), 'next-request'],
+  [
+    "another region misses a mixed transaction's rows",
+    having(
+      operation('mixed', { id: 'op-901' }),
+      operation('next-request', { region: 'us', at: 20.2, subject: 'op-901', value: 0 }),
+    ),
+    'next-request',
+  ],
+  ["a search misses another region's row", unfound(), 'search'],
   ['two holders of a lock write one number', having(increment(2)), 'counters'],
   ['an increment is doubled', having(increment(4)), 'counters'],
   [
@@ -81,8 +96,8 @@ const PLANTED: readonly [string, SampleWrites, string][] = [
     'counters',
   ],
   ["a read misses its own region's write", having(register(3), read('eu', 20.2, 2)), 'registers'],
-  ['a read is older than 2 s', having(read('us', 12.2, 1)), 'registers'],
-  ['a read goes back', having(read('us', 10.5, 2)), 'registers'],
+  ["a read misses another region's write of 10 ms ago", having(read('us', 10.11, 1)), 'registers'],
+  ['a read goes back', having(register(3, { took: 5 }), read('us', 21, 3), read('us', 22, 2)), 'registers'],
   ['a read sees a refused write', having(register(3, REFUSED), read('us', 21, 3)), 'registers'],
   ['a read finds no register', having(read('us', 0.5, -1)), 'registers'],
   [
@@ -139,7 +154,8 @@ it.each<[string, SampleWrites]>([
     'a lost half that is listed, and its orphan',
     { ...ORPHAN, ...having(operation('mixed', { id: 'op-901', listed: ['users'] })) },
   ],
-  ['a missed row after a warning', missed({ warned: true })],
+  ['a read that was sent before the write was acknowledged', having(read('us', 10.05, 1))],
+  ['a search that misses a row that a takeover has lost', unfound({ listed: ['entries'] })],
   ['a missed row that a takeover has lost', missed({ listed: ['users'] })],
   ['an increment that repeats a lost one', having(increment(3, { listed: ['entries'] }), increment(3, { at: 30 }))],
   ['a late commit of a session that has lost its lock', having(increment(2, { ...UNKNOWN, present: ['entries'] }))],

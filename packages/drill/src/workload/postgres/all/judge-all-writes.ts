@@ -4,7 +4,7 @@ import type { JudgedWorkload, LostWrite } from '../../judge-workload.ts'
 import { checkClaims, checkCopies, checkLocks, checkPrepared, checkResidency } from './database-checks.ts'
 import { checkErrors, checkHealed, checkSupported } from './error-checks.ts'
 import { RANGES } from './lanes.ts'
-import { checkNextRequests, checkRegisters, checkTotal } from './read-checks.ts'
+import { checkNextRequests, checkRegisters, checkSearches, checkTotal } from './read-checks.ts'
 import { checkCounters, checkMixed, checkUnique, checkWrites } from './write-checks.ts'
 import type { WriteLedger } from './write-ledger.ts'
 
@@ -13,9 +13,10 @@ const CLAIMS: readonly (readonly [string, string, (ledger: WriteLedger) => Verdi
   ['total', 'every sum over all tenants is right', checkTotal],
   ['unique', 'at most one region wins a unique value, and 23505 means that one has', checkUnique],
   ['mixed', 'both halves of a mixed transaction are present, or the lost half is listed', checkMixed],
-  ['next-request', 'the next request sees a global write, or its commit had a warning', checkNextRequests],
+  ['next-request', 'the next request of any region sees a global or mixed write', checkNextRequests],
+  ['search', "a search of all tenants in any region finds a tenant's new row", checkSearches],
   ['counters', 'no increment under an advisory lock is lost or doubled', checkCounters],
-  ['registers', "no read misses its own region's write, is older than 2 s, or goes back", checkRegisters],
+  ['registers', 'no read misses an acknowledged write of any region, or goes back', checkRegisters],
   ['restricted', 'no row of a restricted tenant is outside its regions', checkResidency],
   ['prepared', 'no prepared transaction is left', checkPrepared],
   ['claims', 'no claim of a unique value is surplus or missing', checkClaims],

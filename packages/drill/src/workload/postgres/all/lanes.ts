@@ -63,4 +63,4 @@ export function planLanes({ proxies, clients, restricted, allowsMixed, rate }: L
 }
 
 /** The name of the register that this region writes. */
-export const registerOf = (region: string): string => `register of ${region}`
+const registerOf = (region: string): string => `register of ${region}`

@@ -1,12 +1,8 @@
-import { Findings, NS_PER_MS } from '@meridian/history/checkers'
+import { Findings } from '@meridian/history/checkers'
 import type { Verdict } from '@meridian/history/checkers'
-import { registerOf } from './lanes.ts'
 import type { Operation, WriteLedger } from './write-ledger.ts'
 
 // The checks of what sessions have read. A write that a takeover has lost excuses the reads that miss it.
-
-/** The default of `meridian.max_age`. */
-const AGE_NS_MAX = 2000 * NS_PER_MS
 
 const answered = (ledger: WriteLedger, wanted: Operation['operation']): Operation[] =>
   ledger.measured.filter(({ operation, status }) => operation === wanted && status === 'ok')
@@ -25,21 +21,27 @@ export function checkTotal(ledger: WriteLedger): Verdict {
   })
 }
 
-export function checkNextRequests(ledger: WriteLedger): Verdict {
+/** Each of these reads was sent after its write was acknowledged, in any region. */
+function checkSeen(ledger: WriteLedger, operation: 'next-request' | 'search'): Verdict {
   const findings = new Findings()
-  const counts = { seen: 0, warned: 0 }
-  for (const read of answered(ledger, 'next-request')) {
+  const counts = { seen: 0, elsewhere: 0 }
+  for (const read of answered(ledger, operation)) {
     const write = ledger.write(read.subject)
     const fate = write && ledger.fateOf(write)
-    if (read.value === 1) counts.seen += 1
-    else if (write?.warned === true) counts.warned += 1
-    else if (write === undefined || fate === 'unread') findings.gap(`it is not known whether ${read.subject} was kept`)
-    else if (fate === 'present')
-      findings.violation(`${ledger.describe(read)} missed ${ledger.describe(write)}, whose commit had no warning`)
+    if (read.value === 1) {
+      counts.seen += 1
+      if (write?.region !== read.region) counts.elsewhere += 1
+    } else if (write === undefined || fate === 'unread')
+      findings.gap(`it is not known whether ${read.subject} was kept`)
+    else if (fate === 'present') findings.violation(`${ledger.describe(read)} missed ${ledger.describe(write)}`)
   }
-  if (counts.seen === 0) findings.gap('no request saw a row')
-  return findings.verdict(`${counts.seen} requests saw the row, and ${counts.warned} missed it after a warning`, counts)
+  if (counts.seen === 0) findings.gap('no read saw a row')
+  return findings.verdict(`${counts.seen} reads saw the row, ${counts.elsewhere} of them in another region`, counts)
 }
+
+export const checkNextRequests = (ledger: WriteLedger): Verdict => checkSeen(ledger, 'next-request')
+
+export const checkSearches = (ledger: WriteLedger): Verdict => checkSeen(ledger, 'search')
 
 /** The highest value among the operations that had ended by a time. @param operations in the order in which they ended */
 function highestBy(operations: readonly Operation[]): (t: number) => number {
@@ -75,20 +77,17 @@ export function checkRegisters(ledger: WriteLedger): Verdict {
     const keptValues = new Set(kept.map(({ value }) => value))
     const sentAt = new Map(writes.flatMap(({ status, value, t0 }) => (status === 'failed' ? [] : [[value, t0]])))
     const acknowledgedBy = highestBy(kept.filter(({ status }) => status === 'ok'))
-    for (const [region, own] of Map.groupBy(reads, (read) => read.region)) {
+    for (const own of Map.groupBy(reads, (read) => read.region).values()) {
       const readBy = highestBy(own.filter(({ value }) => keptValues.has(value)))
       for (const read of own) {
-        const { value = -1, t0, t, subject } = read
+        const { value = -1, t0, t } = read
         const tell = (what: string): void => findings.violation(`${ledger.describe(read)} read ${value}, ${what}`)
         if (value !== 0 && (sentAt.get(value) ?? Infinity) > t) tell('which nobody had committed')
-        else if (subject === registerOf(region) && value < acknowledgedBy(t0))
-          tell(`after its own region had written ${acknowledgedBy(t0)}`)
-        else if (value < acknowledgedBy(t0 - AGE_NS_MAX))
-          tell(`more than 2 s after the write of ${acknowledgedBy(t0 - AGE_NS_MAX)}`)
+        else if (value < acknowledgedBy(t0)) tell(`after the write of ${acknowledgedBy(t0)} was acknowledged`)
         else if (value < readBy(t0)) tell(`after its region had read ${readBy(t0)}`)
       }
     }
   }
   if (all.length === 0) findings.gap('no register was read')
-  return findings.verdict(`all ${all.length} reads were recent enough, and none went back`, { reads: all.length })
+  return findings.verdict(`all ${all.length} reads saw every earlier write, and none went back`, { reads: all.length })
 }

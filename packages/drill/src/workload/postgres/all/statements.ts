@@ -14,7 +14,7 @@ export interface Attempt {
   readonly id: string
   /** Empty for global rows. */
   readonly tenant: string
-  /** The unique value, the name of the counter or register, or the id of the write that a next request looks for. */
+  /** The unique value, the name of the counter or register, or the id of the write that a next request or a search looks for. */
   readonly subject: string
   /** Counts the operations of its lane from 1. */
   readonly number: number
@@ -130,6 +130,9 @@ export const STATEMENTS: Readonly<Record<SqlLane['operation'], (attempt: Attempt
           [run, subject, tenant],
         )
   },
+  // It names no tenant, so its answer depends on every owner.
+  search: (attempt) =>
+    readNumber(attempt, `select count(*) from ${ENTRIES} where run = $1 and name = $2`, [attempt.run, attempt.subject]),
   sum: (attempt) => readNumber(attempt, `select sum(amount) from ${ACCOUNTS} where run = $1`, [attempt.run]),
 }
 
