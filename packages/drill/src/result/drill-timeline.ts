@@ -91,11 +91,12 @@ export const changesOf = (
   kind: EventOf<'drill.seen'>['what'],
 ): readonly EventOf<'drill.seen'>[] => seen.filter(({ what, from }) => what === kind && from !== '')
 
-/** Takeovers that began in the measured time. One that the brake held back took nothing. */
+/** Takeovers that began in the measured time. One that the brake or a manual policy held back took nothing. */
 export function takeoversOf(timeline: DrillTimeline): number {
   const operations = timeline.seen.filter(
     ({ what, subject }) => what === 'operation' && subject.startsWith('takeover '),
   )
+  if (operations.some(({ to }) => to === 'braked') && changesOf(timeline, 'owner').length === 0) return 0
   const old = new Set(operations.filter(({ t }) => t < timeline.measured.from).map(({ subject }) => subject))
   const taken = operations.filter(({ subject, to }) => to !== 'braked' && !old.has(subject))
   const silent = changesOf(timeline, 'region').filter(({ from, t }) => from === 'live' && t >= timeline.measured.from)

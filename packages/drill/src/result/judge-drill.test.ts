@@ -80,6 +80,14 @@ describe('the loss of a region', () => {
     ])
   })
 
+  test('counts no takeover if a silent region keeps its range until a person decides', () => {
+    const seen = [
+      [14, 'region', 'eu', 'silent'],
+      [14, 'operation', 'takeover eu 1', 'braked'],
+    ] as const
+    expect(judged({ ...LOSS, seen }).objectives.find(({ name }) => name === 'takeovers')?.measured).toBe(0)
+  })
+
   describe('with lostWrites: accepted', () => {
     /** The writes of 4 s and 4.5 s to eu are lost, and a step ends at `endS`. */
     const after = (ranges: string[], sinceS: number, endS = 14, fate: 'declared' | 'lost' = 'declared') => {
