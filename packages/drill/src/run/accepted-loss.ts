@@ -28,14 +28,17 @@ export const lossOfPromotion = (stage: Stage, region: RegionId): AcceptedLoss =>
  * Of a failover by hand that begins now. It never includes global rows, because the region that takes them over has every
  * acknowledged global write.
  *
- * @returns a function of the lags that the command has printed; null for one that is not known
+ * @returns a function of the loss that the command has stated for each range; undefined if it knew no limit
  */
-export function lossOfFailover(stage: Stage, region: RegionId): (lagsMs: readonly (number | null)[]) => AcceptedLoss {
+export function lossOfFailover(
+  stage: Stage,
+  region: RegionId,
+): (lossesMs: readonly (number | undefined)[]) => AcceptedLoss {
   const ranges = ownedBy(stage, region).filter((name) => name !== RANGES.global)
-  // A lag counts back from the region's last write, which is no earlier than its loss.
+  // A loss counts back from the region's last write, which is no earlier than its loss.
   const lostAt = stage.faults.hitSince(region) ?? stage.recorder.now()
-  return (lagsMs) => ({
+  return (lossesMs) => ({
     ranges,
-    since: Math.max(0, lostAt - Math.max(0, ...lagsMs.map((ms) => ms ?? Infinity)) * NS_PER_MS),
+    since: Math.max(0, lostAt - Math.max(0, ...lossesMs.map((ms) => ms ?? Infinity)) * NS_PER_MS),
   })
 }

@@ -79,11 +79,11 @@ async function tryOnce(stage: Stage, step: OperationStep, signal: AbortSignal): 
       const region = regionOf(stage, step.with.region)
       const lossAt = lossOfFailover(stage, region)
       const options = ['--yes', ...(step.with.poweredOff ? ['--powered-off'] : [])]
-      const { takes } = await run<{ takes: { lagMs?: number | null }[] }>('region', 'failover', region, ...options)
+      const { takes } = await run<{ takes: { lossMs?: number }[] }>('region', 'failover', region, ...options)
       // The next step must not meet the takeover as it was before the command.
       await stage.observer.lookAtOperations(signal).catch(() => {})
       const proof = `a failover by hand took ${counted(takes.length, 'range')} from ${region}`
-      return { region, hit: [], proof, accepted: lossAt(takes.map(({ lagMs = null }) => lagMs)) }
+      return { region, hit: [], proof, accepted: lossAt(takes.map(({ lossMs }) => lossMs)) }
     }
     case 'move-home': {
       const to = step.with.to === undefined ? nextHome(stage, home) : regionOf(stage, step.with.to)

@@ -3,6 +3,7 @@ import { maxLagOf, messageOf, samePolicy } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor } from '@meridian/topology'
 import type { Drill } from '../file/drill-file.ts'
 import { awaitsAutomaticTakeover } from '../file/step-kinds.ts'
+import { waitUntil } from '../wait-until.ts'
 import { newId } from '../workload/postgres/tenant-ranges.ts'
 import type { Cluster } from './cluster.ts'
 
@@ -23,11 +24,21 @@ export async function statePolicy(
   drill: Drill,
   { own, isLab, isOwnLab }: PolicyScope,
 ): Promise<AsyncDisposable> {
-  const { signal, terminal } = context
+  const { clock, signal, terminal } = context
   const set = (keyspace: KeyspaceName, { failover, maxLag, budget }: NonNullable<Drill['policy']>, hasLag: boolean) => {
-    const id = newId()
     const policy = { failover, budgetMs: budget, maxLagMs: maxLag === undefined || hasLag ? maxLag : ('any' as const) }
-    return cluster.ask(signal, ({ operations }, call) => operations.setPolicy(id, { keyspace }, policy, call))
+    // A region that is lost before it has heard of a lower budget would keep its ranges for the old one.
+    return waitUntil(
+      { clock, signal, printer: terminal },
+      `the owners of ${keyspace} to apply the policy`,
+      async () => {
+        const id = newId()
+        const { heldMs } = await cluster.ask(signal, ({ operations }, call) =>
+          operations.setPolicy(id, { keyspace }, policy, call),
+        )
+        return heldMs === undefined
+      },
+    )
   }
   const ownPolicy = drill.policy ?? (awaitsAutomaticTakeover(drill) ? { maxLag: 'any' } : undefined)
   if (own !== undefined && ownPolicy !== undefined) await set(own, ownPolicy, false)
