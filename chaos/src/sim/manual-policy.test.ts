@@ -91,7 +91,8 @@ it('a failover by hand waits for the budget from the last renewal, and not from 
   const { seen } = await played(cutAt(8000), async ({ regions, setPolicy, sleep, eastOwns }) => {
     await Promise.all([setPolicy('manual', 22_000n), sleep(24_000)])
     const order = { region: 'us-east', reason: '', poweredOff: false, evenStranded: true, evenAlive: true }
-    const [take] = (await regions.failOverRegion({ ...order, dryRun: true }, limits)).takes
+    const { takes } = await regions.failOverRegion({ ...order, dryRun: true }, limits)
+    const take = takes.find(({ range }) => range?.keyspace === KEYSPACE)
     await regions.failOverRegion({ ...order, dryRun: false }, limits)
     const before = await eastOwns()
     await sleep(13_000)
