@@ -131,7 +131,7 @@ export const COMMANDS: readonly Question[] = [
   ['explain shard SHARD_1', ['load not measured']],
   ['explain node ap-southeast-shop-agent', ['exit 1', NO_MAP], { dead: NO_ANSWER }],
   ['ops list --all', ['0 ranges taken, 1 left']],
-  ['events --type takeover.ended', ['0 ranges moved, 1 left']],
+  ['events --type takeover.braked', ['meridian region failover ap-southeast']],
   ['audit log --operation create', ['exit 6', 'records may be missing']],
   ['audit refused', ['exit 6', 'ap-southeast']],
   ['audit verify', ['exit 6', 'not verified']],

@@ -51,7 +51,7 @@ export const ROUTES: readonly Question[] = [
   ['GET /v1/leader', ['"obstacle":"it does not answer"']],
   ['GET /v1/rtts', [/"source":"eu-west","target":"ap-southeast"[^}]*"ageMs":"\d{5}/]],
   ['GET /v1/operations?all=true', ['"moved":0,"left":1']],
-  ['GET /v1/events?types=takeover.ended', ['0 ranges moved, 1 left']],
+  ['GET /v1/events?types=takeover.braked', ['meridian region failover ap-southeast']],
   ['GET /v1/placement/demand', ['{"ranges":[]}']],
   ['GET /v1/placement:explain?rangeId=1', ['"about":"load","says":"not known']],
   ['GET /v1/parameters/shop/targets', UNREACHABLE],

@@ -17,7 +17,7 @@ export const SCREENS: readonly Question[] = [
   ],
   ['/regions/us-east', ['would have no majority'], { stopped: ['The copy in eu-west has stopped'] }],
   ['/regions/ap-southeast', ['knows no nodes', 'never heard of'], { dead: ['ap-southeast-a not known'] }],
-  ['/operations', ['done, 1 left']],
+  ['/operations', ['blocked']],
   ['/rollouts/schema/shop', [/ap-southeast.{0,40}(not answer|no answer)/i]],
   ['/tax', [/does not answer/]],
   ['/drills', [/never/i]],
