@@ -1,4 +1,3 @@
-import { systemClock } from '@meridian/loop'
 import { MemoryCluster } from '@meridian/store/memory'
 import {
   DELETED_PREFIX,
@@ -15,7 +14,7 @@ import {
   RANGE_PREFIX,
   SETTINGS_KEY,
 } from '@meridian/topology'
-import type { OwnershipCommand } from '@meridian/topology'
+import type { NodeRecord, OwnershipCommand } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { CITIES, EAST, nextOperation, openGlobalServer, WEST } from '../../test/world.ts'
 import type { JobStep } from '../job/job-kind.ts'
@@ -56,17 +55,22 @@ async function startServer(cluster: MemoryCluster) {
 
   const events: string[] = []
   let promises = 2
+  const time = { nowMs: 0 }
+  const nodes: NodeRecord[] = []
   const kind = keyspaceDeletion({
     store,
     view,
     promised: () => Promise.resolve((promises -= 1) >= 0 ? 'promised' : undefined),
-    clock: { nowMs: () => systemClock.nowMs(), sleep: (ms) => Promise.resolve(void events.push(`${ms} ms`)) },
+    nodesOf: () => [...nodes],
+    clock: { nowMs: () => time.nowMs, sleep: (ms) => Promise.resolve(void (time.nowMs += ms)) },
   })
   const jobs = new Jobs({ store, view, ownership, kinds: [kind], hlc, wallMs: () => 1 })
   const { deleteKeyspace } = deletionHandlers(() => ({ globalView: view, ownership, jobs }))
   return {
     ...server,
     events,
+    time,
+    nodes,
     mutate,
     setVersion,
     keys: async (prefix: string) => (await store.list(prefix)).records.map(({ key }) => key),
@@ -107,9 +111,20 @@ test('a keyspace goes at one commit, and a later run waits for the budget of a r
   expect(await remove('second')).toMatchObject({ ranges: 0, job: { operation: DELETION } })
 
   await server.run()
-  expect(server.events).toEqual(['remove', 'remove', 'remove', 'fence', '102271 ms', '500 ms', '500 ms', 'done'])
+  expect(server.events).toEqual(['remove', 'remove', 'remove', 'fence', 'done'])
+  // The budget, and two looks at a promise.
+  expect(server.time.nowMs).toBeGreaterThanOrEqual(102_271 + 1000)
   expect([await keys(RANGE_PREFIX), await keys(OPENING_PREFIX)]).toEqual([[], []])
   expect((await mutate(CREATE)).ranges).toMatchObject([{ generation: 5n, rangeId: 122 }])
+})
+
+test('a deletion does not wait for the budget of an owner whose nodes have shortened their leases', async () => {
+  await using cluster = new MemoryCluster()
+  await using server = await startServer(cluster)
+  server.nodes.push({ duty: 'serving', shortenedTo: 1_000_000n } as NodeRecord)
+  await server.remove()
+  await server.run()
+  expect([server.events.at(-1), server.time.nowMs]).toEqual(['done', 250 + 1000])
 })
 
 test('the moves of the policy that follows demand are forgotten, also if it records them late', async () => {
@@ -151,7 +166,7 @@ test('a change that was decided before the deletion is refused after it', async 
     await server.remove()
     return txn(...args)
   }
-  const assignments = [{ start: keyOfText('a1'), owner: WEST, standbys: [] }]
+  const assignments = [{ start: keyOfText('a2'), owner: WEST, standbys: [] }]
   await expect(
     late.service.mutate(nextOperation(), { kind: 'assign', keyspace: CITIES, assignments }, late.signal),
   ).rejects.toMatchObject({ code: 'KEYSPACE_UNKNOWN' })
