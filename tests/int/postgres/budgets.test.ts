@@ -4,7 +4,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { Connections } from '../../../packages/postgres/src/db/connections.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
-import { startReading } from '../../support/postgres-reads.ts'
+import { CODE, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
 // Counts that no load can raise. Raise a budget only for work that is worth its time. The tests build on each other.
@@ -12,6 +12,8 @@ import { sharedServers } from '../../support/postgres-regions.ts'
 const BUDGETS = {
   /** What the database gets for a transaction of three statements, which the client sends one by one. */
   proxied: { 'shop/1': 3, shop: 3 },
+  /** What it gets for one read. A key needs a look-up, and the read barrier adds nothing to the session's own statements. */
+  reads: { 'tenant = 1': 1, [`code = '${CODE[1]}'`]: 2, 'tenant = 57': 1, true: 1 },
   /** Of one agent. It reads another database too. */
   idleMinute: { statements: 1250, commits: 700 },
   /** The statements of the steps for which writes wait, and the global commits that change a range. */
@@ -88,21 +90,32 @@ it('an idle minute', async () => {
   expectWithin(least, BUDGETS.idleMinute)
 })
 
-it.each(Object.entries(BUDGETS.proxied))('a proxied transaction in %s', async (database, most) => {
+/** Runs `statementsOf` three times through the proxy, and returns how many statements the database has got the last time. */
+async function loggedFor(database: string, name: string, statementsOf: (mark: string) => string[]): Promise<number> {
   const admin = await regions.us.database.connect('postgres')
   await admin.query(`alter role app set log_statement = 'all'; alter role app reset log_min_messages`)
   await admin.end()
-  const app = await connect(database, `-c application_name=${database}`)
-  for (const n of [1, 2, 3])
-    for (const sql of ['begin', `update accounts set balance = ${n} where tenant = 1`, 'commit']) await app.query(sql)
+  const app = await connect(database, `-c application_name=${name}`)
+  for (const n of [1, 2, 3]) for (const sql of statementsOf(`balance = ${n}`)) await app.query(sql)
   const logged = () =>
     servers[0]
       .logs()
       .split('\n')
-      .filter((line) => line.startsWith(`${database} LOG`))
+      .filter((line) => line.startsWith(`${name} LOG`))
   const placeOf = (n) => logged().findIndex((line) => line.includes(`balance = ${n}`))
   await regions.until('the log', () => placeOf(3) > 0)
-  expect(placeOf(3) - placeOf(2)).toBeLessThanOrEqual(most)
+  return placeOf(3) - placeOf(2)
+}
+
+it.each(Object.entries(BUDGETS.proxied))('a proxied transaction in %s', async (database, most) => {
+  const transaction = (mark: string) => ['begin', `update accounts set ${mark} where tenant = 1`, 'commit']
+  expect(await loggedFor(database, database, transaction)).toBeLessThanOrEqual(most)
+})
+
+let reads = 0
+it.each(Object.entries(BUDGETS.reads))('a proxied read where %s', async (condition, most) => {
+  const read = (mark: string) => [`select ${mark} from accounts where ${condition}`]
+  expect(await loggedFor('shop', `read${++reads}`, read)).toBeLessThanOrEqual(most)
 })
 
 it('a takeover', async () => {
