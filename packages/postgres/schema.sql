@@ -643,8 +643,9 @@ begin
   if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;
   insert into meridian.applied_mixed values ((new.news ->> 'mixed')::uuid, new.news ->> 'xid') returning ctid into noted;
   delete from meridian.applied_mixed where ctid = noted;
-  -- If this database is the origin, its foreign keys see the global rows from this commit on.
+  -- If this database is the origin, its foreign keys and readers see the global rows from this commit on.
   delete from meridian.due_reference where request = (new.news ->> 'mixed')::uuid;
+  perform meridian.end_hold((new.news ->> 'mixed')::uuid);
   return null;
 end $$;
 
@@ -1024,6 +1025,21 @@ begin
   perform set_config('meridian.rows', concat('cascade ', pg_trigger_depth(), ' ', stand_in, ' ', current_setting('meridian.rows', true)), true);
   return null;
 end $_$;
+
+CREATE FUNCTION meridian.begin_holds(requests uuid[], may_wait boolean) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  begun meridian.mixed_hold;
+begin
+  if may_wait and not pg_try_advisory_xact_lock(1296388717, 0) then return false; end if;
+  set local synchronous_commit = off;
+  for begun in insert into meridian.mixed_hold select id, document ->> 'held' from meridian.mixed_request
+      where id = any(requests) and outcome is null on conflict do nothing returning * loop
+    perform pg_notify('meridian_read_lease', concat_ws(' ', 'hold', begun.request, begun.keys));
+  end loop;
+  return true;
+end $$;
 
 CREATE FUNCTION meridian.bound(end_key bytea) RETURNS bytea
     LANGUAGE sql IMMUTABLE
@@ -1563,6 +1579,7 @@ declare
   tenant text := substring(current_setting('meridian.gates', true) from '/([^/;*]*);');
   changes jsonb := meridian.net_changes();
   claims jsonb := meridian.take_pending_claims();
+  held text;
   body bytea;
   request bytea;
 begin
@@ -1575,13 +1592,17 @@ begin
       detail = 'Reason: prepare-mixed.',
       hint = 'End it with COMMIT, or move the tenant to the home.';
   end if;
+  if changes <> '[]' then held := (
+    select case when bool_or(tag[1] = '*') or sum(length(key) + 1) > 7000 then '*' else string_agg(key, ',') end
+    from regexp_matches(current_setting('meridian.gates', true), '/([^/;]*);', 'g') tag,
+      concat('x', encode(convert_to(lpad(tag[1], 19, '0'), 'UTF8'), 'hex')) key); end if;
   if tenant is null then
     -- The home recognizes a takeover of this database by a tenant, so a transaction that has written none borrows one.
     select low into tenant from meridian.shard
       where meridian.open_token(low::text) = coalesce(nullif(current_setting('meridian.token', true), ''), token) limit 1;
     if found then perform meridian.admit(tenant::bigint); end if;
   end if;
-  body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
+  body := convert_to(jsonb_build_object('tenant', tenant, 'held', held, 'xid', pg_current_xact_id()::xid::text,
     'changes', changes || claims, 'referenced', meridian.global_parents(changes), 'nonce', gen_random_uuid())::text, 'UTF8');
   id := encode(substr(sha256(body), 1, 16), 'hex')::uuid;
   if length(body) > 4194304 then
@@ -1804,6 +1825,14 @@ begin
     from meridian.referable_keys(tg_relid, image);
   return null;
 end $_$;
+
+CREATE FUNCTION meridian.end_hold(ended uuid) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  delete from meridian.mixed_hold where request = ended;
+  if found then perform pg_notify('meridian_read_lease', 'free ' || ended); end if;
+end $$;
 
 CREATE FUNCTION meridian.end_stream(id text) RETURNS void
     LANGUAGE plpgsql
@@ -5123,7 +5152,7 @@ begin
   changes := meridian.fence_changes(seen);
   if not (changes->'isOld')::boolean then
     perform set_config('meridian.seen', changes->>'version', false);
-    return changes;
+    return changes || jsonb_build_object('holds', (select jsonb_object_agg(request, keys) from meridian.mixed_hold));
   end if;
   return changes || (select jsonb_build_object(
       'rows', coalesce(jsonb_agg(jsonb_build_array(id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening,
@@ -5856,6 +5885,11 @@ CREATE SEQUENCE meridian.mixed_forgotten
     NO MAXVALUE
     CACHE 1;
 
+CREATE TABLE meridian.mixed_hold (
+    request uuid NOT NULL,
+    keys text NOT NULL
+);
+
 CREATE TABLE meridian.mixed_receipt (
     id uuid NOT NULL
 );
@@ -6571,6 +6605,9 @@ ALTER TABLE ONLY meridian.mixed_count
 ALTER TABLE ONLY meridian.mixed_decision
     ADD CONSTRAINT mixed_decision_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY meridian.mixed_hold
+    ADD CONSTRAINT mixed_hold_pkey PRIMARY KEY (request);
+
 ALTER TABLE ONLY meridian.mixed_receipt
     ADD CONSTRAINT mixed_receipt_pkey PRIMARY KEY (id);
 
@@ -6908,6 +6945,10 @@ ALTER TABLE meridian.migration ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_count FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.mixed_count ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_hold FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.mixed_hold ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_request FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

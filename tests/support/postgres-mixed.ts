@@ -5,8 +5,9 @@ import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import { keyspaceName, regionId } from '@meridian/topology'
 import pg from 'pg'
 import type { Client, QueryResult } from 'pg'
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
 import * as presentProxy from '../../packages/postgres-proxy/src/index.ts'
+import { MixedHolds } from '../../packages/postgres-proxy/src/mixed-holds.ts'
 import { MOVE_ABORTED } from './command-error.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
 import type { PostgresRegions, RegionsOptions, Site } from './postgres-regions.ts'
@@ -114,6 +115,8 @@ export async function startMixed(options: MixedOptions, tenant = '57') {
   await until('the move', () => command(`tenant move shop/${tenant} --to eu`), MOVE_ABORTED)
   await regions.settled()
   const [proxy, faults] = [await startProxy(stack, regions, keyType, options.firstProxy), interceptQueries(stack)]
+  // These tests stall several commits of one tenant at once, so its statements must not wait for the first.
+  stack.use(vi.spyOn(MixedHolds.prototype, 'begin').mockReturnValue())
   /** By id, `committed` or the error that the application got. */
   const answers = new Map<number, string>()
   let lastId = 0
@@ -170,6 +173,8 @@ export async function startMixed(options: MixedOptions, tenant = '57') {
       for (const site of sites) for (const table of ['users', 'seats']) expect(await idsAt(site, table)).toEqual(ids)
       return ids
     })
+    if (options.release === undefined)
+      for (const site of sites) expect(await site.sql('table meridian.mixed_hold')).toEqual([])
     const isUnknown = (answer: string): boolean => !/^(?:committed|40001|40P01|57P03|0A000)/.test(answer)
     const wrong = [...answers].filter(([id, is]) => !isUnknown(is) && users.includes(id) !== (is === 'committed'))
     expect(wrong).toEqual([])

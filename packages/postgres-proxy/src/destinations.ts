@@ -209,6 +209,11 @@ export class Destinations implements Disposable {
     return this.#watches.get(address)?.copy
   }
 
+  /** The tenants that mixed transactions hold in a database. Undefined if the proxy does not watch it. */
+  holdsAt(address: string): FenceWatch['holds'] | undefined {
+    return this.#watches.get(address)?.holds
+  }
+
   /**
    * The regions that own tenants and have a database now. Each has that database's `address`, one `key` that it owns, and
    * `holdsAll` if it is the owner or a standby of every tenant.

@@ -21,6 +21,7 @@ import { HeldAdmission } from './held-admission.ts'
 import { openShared } from './login/proxy-login.ts'
 import { LoginRefused } from './login/refusals.ts'
 import { PING_SQL } from './meter/link.ts'
+import { MixedHolds } from './mixed-holds.ts'
 import type { ServedKeyspace } from './routes.ts'
 import { CopyWatch, SAFE_SHARE } from './routing/facts/copy-watch.ts'
 import { rowOf } from './server-connection.ts'
@@ -175,6 +176,8 @@ export class FenceWatch {
   })
   /** Lets transactions that a freeze holds back begin for a moment, if the database asks for that to resolve a deadlock. */
   readonly admission: HeldAdmission = new HeldAdmission()
+  /** The tenants that mixed transactions hold while they commit. */
+  readonly holds: MixedHolds = new MixedHolds((sql) => this.#ask(sql))
   readonly #address: string
   readonly #keyspace: ServedKeyspace
   readonly #events: FenceEvents
@@ -217,6 +220,7 @@ export class FenceWatch {
       this.#failedAtMs = systemClock.nowMs()
       this.#fence = undefined
       this.copy.end()
+      this.holds.replace({})
       for (const lease of this.#leases.values()) end(lease, 'none')
       events.onChange()
     })
@@ -411,6 +415,7 @@ export class FenceWatch {
    * - `confirm N`: acknowledge the releases so far, as recall number N.
    * - `abort PID`: roll back the transaction of this backend.
    * - `changed`: poll the fence.
+   * - `hold REQUEST KEYS` and `free REQUEST`: a mixed transaction begins or ends to hold tenants.
    * - `admit`: let the held transactions begin.
    */
   #notified(fields: Fields): void {
@@ -423,11 +428,13 @@ export class FenceWatch {
       this.admission.forgetAwaited()
       return this.#leases.forEach(doubt)
     }
-    const [order, number] = fields.string().split(' ')
+    const [order, number = '', keys = ''] = fields.string().split(' ')
     // `copy.doubt` stops assuming that this database owns all tenants, until the next poll. `changed` may be the only sign of a
     // freeze, because a proxy gets no `release` for a shard that it has reported as drained.
     if (order === 'changed') this.copy.doubt()
     if (order === 'abort') this.#events.onAbort(Number(number))
+    else if (order === 'hold') this.holds.begin(number, keys)
+    else if (order === 'free') this.holds.end(number)
     else if (order === 'admit') this.#events.onAdmit()
     else if (order === 'release') this.#recall(Number(number))
     else if (order === 'changed') this.#poll('change')
@@ -464,6 +471,7 @@ export class FenceWatch {
     this.#fence = fence
     this.#sentAtMs = sentAtMs
     this.#hasUnknownRecall = false
+    this.holds.replace(fence.holds ?? {})
     for (const [opening, before] of this.#leases) {
       const shard = this.#shardOf(before.start)
       if (shard?.opening !== opening) {

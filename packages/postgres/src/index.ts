@@ -23,6 +23,10 @@ export { DRAINED_LOCKS, IS_APPLICATION_LOCK, PROXY_LOCKS, WAITER_LOCKS } from '.
 /** @internal */
 export { MIXED } from './stored/mixed/protocol.ts'
 /** @internal */
+export { MIXED_HOLD } from './stored/mixed/hold-sql.ts'
+/** @internal */
+export { READERS_WAIT_MS } from './stored/sql/readers-sql.ts'
+/** @internal */
 export type { MixedRefusal } from './stored/mixed/protocol.ts'
 /** @internal */
 export { PROXY_SESSIONS } from './stored/fence/proxy-sessions.ts'

@@ -1,7 +1,8 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { MixedHolds } from '../../../packages/postgres-proxy/src/mixed-holds.ts'
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
-import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
+import { CODE, proxyOf, SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
 // The home and the proxy are in `us`. Tenant 57 has moved to `eu`, and is later restricted to it.
@@ -218,6 +219,87 @@ it('replays a write whose refusal a handler would have caught, or gives its true
   await app.query('rollback')
   for (const sql of ['begin', handled(`insert into audit values ('handled')`), 'commit']) await app.query(sql)
   expect(await regions.us.sql(`select from audit where what = 'handled'`)).toHaveLength(1)
+})
+
+it.each(['read committed', 'repeatable read'])('shows no member without its user under %s', async (level) => {
+  const [app, reader] = [await connect('shop/57'), await connect('shop/57')]
+  using waits = vi.spyOn(MixedHolds.prototype, 'awaitEnd')
+  const id = 1000 + ++serial
+  await using stream = new AsyncDisposableStack()
+  for (const sql of ['begin', PAY, `insert into people values (${id})`, `insert into members values (57, ${id})`])
+    await app.query(sql)
+  // Unlike a lock on a table, this stops the stream without a deadlock with the commit.
+  const holder = stream.adopt(await regions.eu.database.connect('postgres'), (db) => db.end())
+  await holder.query('begin; lock meridian.applied_mixed')
+  const committed = app.query('commit')
+  const member = `select person, id from members left join people on id = person where tenant = 57 and person = ${id}`
+  await regions.until('the half of the tenant', async () => (await regions.eu.sql(member)).length > 0)
+  await reader.query(`begin isolation level ${level}`)
+  let hasRead = false
+  const read = reader.query(member).finally(() => (hasRead = true))
+  await regions.until('the reader waits', () => hasRead || waits.mock.calls.length > 0)
+  await stream.disposeAsync()
+  expect((await read).rows).toEqual([{ person: String(id), id: String(id) }])
+  await committed
+  expect(await regions.eu.sql('table meridian.mixed_hold')).toEqual([])
+})
+
+describe('while a tenant is held', () => {
+  const REQUEST = '00000000-0000-4000-8000-000000000000'
+  const OWN = 'select from accounts where tenant = 57'
+  const BY_KEY = `select from accounts where code = '${CODE[57]}'`
+  const outcomes = async (held: number, statements: readonly string[]) => {
+    await using own = new AsyncDisposableStack()
+    const key = `x${Buffer.from(String(held).padStart(19, '0')).toString('hex')}`
+    await regions.eu.sql('insert into meridian.mixed_hold values ($1, $2)', [REQUEST, key])
+    own.defer(async () => void (await regions.eu.sql('select meridian.end_hold($1)', [REQUEST])))
+    // A new proxy learns of the hold with its first read lease. The spy ends each wait at once, as if it had lasted too long.
+    own.use(vi.spyOn(MixedHolds.prototype, 'awaitEnd').mockResolvedValue(false))
+    const app = own.adopt(await (await proxyOf(own, regions, 'eu', 'mixed')).connect(), (db) => db.end())
+    const codes: string[] = []
+    for (const sql of statements) codes.push((await failure(app, sql)).slice(0, 5))
+    return codes
+  }
+
+  it('only its own statements wait', async () => {
+    const statements = [OWN, BY_KEY, 'select from people']
+    expect(await outcomes(57, statements)).toEqual(['57P03', '57P03', 'none'])
+    expect(await outcomes(58, statements)).toEqual(['none', 'none', 'none'])
+  })
+
+  it('a transaction that has written goes on until it reads global rows', async () => {
+    const statements = ['begin', 'insert into accounts (tenant) values (57)', OWN, 'select from people']
+    expect(await outcomes(57, statements)).toEqual(['none', 'none', 'none', '40001'])
+    expect(await outcomes(58, statements)).toEqual(['none', 'none', 'none', 'none'])
+  })
+})
+
+it('lets a reader through between the overlapping sign-ups of its tenant', async () => {
+  const [reader, ...writers] = await Promise.all(Array.from({ length: 6 }, () => connect('shop/57')))
+  let isReading = true
+  const signUp = async (app) => {
+    const id = 1000 + ++serial
+    for (const sql of [
+      'begin',
+      'insert into accounts (tenant) values (57)',
+      `insert into people values (${id})`,
+      `insert into members values (57, ${id})`,
+      'commit',
+    ])
+      await app.query(sql)
+    if (isReading) await signUp(app)
+  }
+  const writing = Promise.all(writers.map(signUp)).finally(() => (isReading = false))
+  const alone = 'select from members left join people on id = person where tenant = 57 and id is null'
+  const last = serial + 40
+  try {
+    for (let begun = serial; begun <= last && isReading; begun = serial)
+      expect((await reader.query(alone)).rows).toEqual([])
+  } finally {
+    isReading = false
+    await writing
+  }
+  await reader.query(`delete from accounts where tenant = 57 and code <> '${CODE[57]}'`)
 })
 
 it('refuses the PREPARE TRANSACTION of an application', async () => {

@@ -229,6 +229,7 @@ describe('a takeover', () => {
     const { id, answer } = await shop.signUpUntil('prepared', () => shop.cutOff('us', true))
     await shop.failOver('us')
     await shop.fenceOpen(eu, 0)
+    await shop.until('the tenant is free', async () => (await eu.sql('table meridian.mixed_hold')).length === 0)
     await shop.works()
     await shop.until(
       'the lease ends',

@@ -10,7 +10,7 @@
 import { mayReadGlobalRows, usesOf } from '@meridian/postgres/routing'
 import type { Route } from '@meridian/postgres/routing'
 import { namedBy } from '@meridian/postgres/statements'
-import type { StatementAnalysis } from '@meridian/postgres/statements'
+import type { AnalyzedText, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 import { SERVER } from '../wire/messages.ts'
 import { INCOMPLETE, RUN } from './admission.ts'
@@ -114,6 +114,16 @@ export class SessionRouter implements RouterView {
   /** The text to run in place of a statement with SKIP LOCKED that has just been admitted, if any. It takes only owned rows. */
   get ownedSql(): string | undefined {
     return this.#admitted?.ownedSql
+  }
+
+  /** The analysis of the statement that has just been admitted, if its route has needed one. */
+  get analyzed(): AnalyzedText | undefined {
+    return this.#admitted?.analyzed
+  }
+
+  /** Whether the statement that has just been admitted uses no other tenant than that of its session. */
+  get usesOnlyNamedTenant(): boolean {
+    return this.#admitted?.route?.reason === 'named-tenant'
   }
 
   /** Decides what becomes of the client's current Query or Bind. The session calls this again after each wait. */

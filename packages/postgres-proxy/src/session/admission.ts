@@ -6,6 +6,7 @@
 import type { Admission } from '../routing/admission.ts'
 import type { Statement } from '../sql/statements.ts'
 import type { SessionContext } from './context.ts'
+import { admitDuringHolds, admitSnapshot } from './held-tenants.ts'
 
 /**
  * Decides whether the client's current statement (a Query or a Bind) runs in the present database, goes to another, waits or
@@ -21,5 +22,7 @@ export function admissionOf(session: SessionContext, statement: Statement | unde
   if (!longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
   // The locks may make the statement wait, for example until this database has the commits of a lock's previous holder.
   const ofLocks = locks.prepare(statement)
-  return ofLocks.kind === 'run' ? router.admit(statement) : ofLocks
+  if (ofLocks.kind !== 'run') return ofLocks
+  const routed = admitSnapshot(session, statement) ?? router.admit(statement)
+  return routed.kind === 'run' ? (admitDuringHolds(session, statement) ?? routed) : routed
 }

@@ -8,7 +8,7 @@
 // The proxy decides nothing, so it may die at any point. `postgres/src/stored/mixed/protocol.ts` has all steps.
 
 import { systemClock } from '@meridian/loop'
-import { COPY_LEASE, MIXED } from '@meridian/postgres'
+import { COPY_LEASE, MIXED, READERS_WAIT_MS } from '@meridian/postgres'
 import type { MixedRefusal } from '@meridian/postgres'
 import { refusal as namedRefusal } from '@meridian/postgres/routing'
 import { messageOf } from '@meridian/topology'
@@ -87,7 +87,9 @@ function refusalOf({ exchange, transaction }: SessionContext): MixedRefusal | un
 export async function awaitHome(session: SessionContext, id: string): Promise<boolean> {
   const { server, upstream } = session
   const messages = [...beginOwn(server), statement(MIXED.awaitSql, [id]), COMMIT]
-  for (const endMs = systemClock.nowMs() + upstream.options.holdMs; systemClock.nowMs() < endMs;) {
+  // The home may itself be waiting for a region that is lost.
+  const waitMs = Math.max(upstream.options.holdMs, READERS_WAIT_MS)
+  for (const endMs = systemClock.nowMs() + waitMs; systemClock.nowMs() < endMs;) {
     // Each query waits for about a second, and returns NULL if there is no outcome yet. `committed` means that both databases
     // have committed, and `replicated` that all regions with sessions have the rows too. Any other outcome may have lost them.
     const [[outcome] = []] = await session.step((signal) => askOwn(server, signal, () => server.ask(messages, signal)))

@@ -1,4 +1,4 @@
-import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
+import { InterruptibleSleep, unlessAborted, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { codeOf, counted, getOrInsert, messageOf } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
@@ -36,6 +36,8 @@ const RETRY_MS = 200
  * databases, which neither can detect.
  */
 const BUSY_MS_MAX = 2_000
+/** How long the tenants of a request stay held without a vote, beyond two round trips. */
+const PREPARE_MS = 200
 const FIRST_BUSY_PAUSE_MS = 5
 const REQUEST_ID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/
 /** The attempts to prepare end this long before the transaction would stop waiting, so that it gets the reason. */
@@ -175,10 +177,11 @@ export class Coordinator {
       vote: request.hasVote ? (request.prepared ?? request.refusal ?? undefined) : undefined,
       // The proxy stores a request with a `refusal` if a statement may follow the COMMIT at once, as in a pipeline, and would
       // miss the global rows. That refusal becomes the vote, and the home is not asked.
-      prepare: async () => request.refusal ?? (await this.#prepare(store, request, signal)),
+      prepare: async () => request.refusal ?? (await this.#holdAndPrepare(store, request, signal)),
       storeVote: (vote) => store.storeVote(id, vote),
       decision: ({ gid }) => store.awaitDecision(id, gid, signal),
       finish: async ({ home, gid }, decision) => {
+        if (request.needsHold && this.#failures.has(id)) await store.endHoldIfReplaced(id, home)
         // A former home that has been removed will never answer.
         if (!peers.has(home)) return 'aborted'
         const link = this.#linkTo(home, signal)
@@ -190,6 +193,34 @@ export class Coordinator {
       },
       storeOutcome: (outcome) => store.storeOutcome(id, outcome, session.state.keyType),
     })
+  }
+
+  /**
+   * The proxies confirm the hold on the request's tenants while the home prepares, so the commit seldom takes longer. But a busy or
+   * silent home must not stop the readers for a transaction that may never commit, so the hold is then put off until its vote.
+   */
+  async #holdAndPrepare(store: RequestStore, request: Request, signal: AbortSignal): Promise<Prepared | MixedRefusal> {
+    if (!request.needsHold) return this.#prepare(store, request, signal)
+    const [{ clock }, { id, ageMs }] = [this.#parts, request]
+    const begunMs = clock.nowMs()
+    await store.hold(id, signal)
+    const voted = this.#prepare(store, { ...request, ageMs: ageMs + clock.nowMs() - begunMs }, signal)
+    const both = (): Promise<unknown> => Promise.all([voted, store.awaitProxies()])
+    const isHeld = await withTimeLimit(
+      clock,
+      2 * store.tripMs + PREPARE_MS,
+      (limit) => unlessAborted(both(), limit),
+      signal,
+    ).then(
+      () => true,
+      () => false,
+    )
+    if (isHeld) return voted
+    // If this fails, the attempt must still not end while it prepares.
+    await store.endHold(id).catch(() => {})
+    const vote = await voted
+    if ('gid' in vote) await store.hold(id, signal).then(store.awaitProxies)
+    return vote
   }
 
   /** Tries to prepare for as long as the transaction waits, so that a move of the home does not fail it. */

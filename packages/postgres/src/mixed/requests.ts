@@ -1,4 +1,5 @@
 import type { Clock } from '@meridian/loop'
+import { waitMsOf } from '@meridian/topology'
 import type { QueryResultRow } from 'pg'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
@@ -8,6 +9,8 @@ import { homeTenant, keySql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { HAS_SYNCHRONOUS } from '../stored/claims/synchronous.ts'
 import { durably } from '../stored/durably.ts'
+import { awaitProxies } from '../stored/fence/drain.ts'
+import { READ_LEASE } from '../stored/fence/read-lease.ts'
 import { CLAIM_CHANGES, HAS_ONLY_CLAIMS, HOME_NODE, IS_MERGED } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
 import { KEY_BYTES } from '../stored/mixed/signing-sql.ts'
@@ -54,6 +57,8 @@ export interface Request {
    * the claim may be left over: see `askForRepair`.
    */
   readonly hasUnseenClaims: boolean
+  /** It has written both a tenant and global rows of the application, so the readers of that tenant must wait for it. */
+  readonly needsHold: boolean
   readonly hasVote: boolean
   /** Without a vote, this is the error that the proxy wants the commit to fail with. */
   readonly refusal: MixedRefusal | null
@@ -124,6 +129,7 @@ export const KEEP_INDEX_PLANS =
 /** Reads each {@link Request} of the ids $1 that has no outcome. */
 const READ = `select id, (meridian.now_ms() - at_ms)::float8 as "ageMs", document::text, document -> 'tenant' as tenant, vote is not null as "hasVote",
     ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", ${IS_MERGED} as "isMerged", ${HAS_UNSEEN_CLAIMS} as "hasUnseenClaims",
+    document ->> 'held' is not null as "needsHold",
     refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
   from meridian.mixed_request where id = any($1::uuid[]) and outcome is null order by at_ms`
 /**
@@ -158,10 +164,13 @@ const DECIDE = `select * from (select id, meridian.decision_for(id, gid) as deci
  */
 const STORE_OUTCOMES = `update meridian.mixed_request set outcome = ($2::text[])[array_position($1::uuid[], id)], at_ms = meridian.now_ms(),
     document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}), 'submitted_ms', at_ms)
-  where id = any($1::uuid[]) and outcome is null returning meridian.durable()`
+  where id = any($1::uuid[]) and outcome is null returning meridian.durable(), meridian.end_hold(id)`
 
 /** The pauses between the looks for a decision. A transaction needs a few milliseconds to see its vote and commit. */
 const DECISION_MS = { min: 3, max: 100 }
+
+/** How long a new hold waits for the gap that a proxy has asked for, and how often it looks. */
+const GAP_MS = { max: 1_000, every: 10 }
 
 /** Returns a function that takes one item. The items that arrive while `run` is busy are passed together to its next call. */
 function batched<Item, Result>(run: (items: Item[]) => Promise<Result>): (item: Item) => Promise<Result> {
@@ -181,12 +190,19 @@ export class RequestStore {
   /** The shortest recent round trip to the home, ms. Waiting transactions learn it with the next vote, and poll only after it. */
   tripMs = 0
   readonly readHome = shared(async () => (await this.#query<HomeFacts>('home', READ_HOME))[0])
+  /** Resolves when every proxy knows of the holds so far, or may no longer read. */
+  readonly awaitProxies = shared(() => this.#connections.use((db) => awaitProxies(db, waitMsOf(READ_LEASE.ms))))
   readonly #connections: Connections
   readonly #clock: Clock
   readonly #storeVote = batched(async (votes: Vote[]) => {
     const stored = await this.#query<{ id: string }>('votes', STORE_VOTES, [idsOf(votes), JSON.stringify(votes)])
     await this.wake()
     return new Set(idsOf(stored))
+  })
+  readonly #hold = batched(async (asked: { id: string; mayWait: boolean }[]) => {
+    const values = [idsOf(asked), asked.every(({ mayWait }) => mayWait)]
+    const [row] = await this.#query<{ begun: boolean }>('holds', 'select meridian.begin_holds($1, $2) as begun', values)
+    return row?.begun === true
   })
   readonly #decide = batched(async (asked: { id: string; gid: string }[]) => {
     const values = [idsOf(asked), asked.map(({ gid }) => gid)]
@@ -223,6 +239,26 @@ export class RequestStore {
    */
   async askForRepair(): Promise<void> {
     await this.#query('repair', 'select meridian.note_unclaimed(0)')
+  }
+
+  /** Makes the proxies hold the tenants of a request. Its commit must still wait for {@link awaitProxies}. */
+  async hold(id: string, signal: AbortSignal): Promise<void> {
+    const endMs = this.#clock.nowMs() + GAP_MS.max
+    while (!(await this.#hold({ id, mayWait: this.#clock.nowMs() < endMs })))
+      await this.#clock.sleep(GAP_MS.every, signal)
+  }
+
+  /**
+   * Ends the hold if another database has taken the global rows over from `home`. They will not come back then, and the
+   * quarantine lists them when that home returns.
+   */
+  async endHoldIfReplaced(id: string, home: string): Promise<void> {
+    const now = await this.readHome()
+    if (now !== undefined && (now.home === null ? now.isHere : now.home !== home)) await this.endHold(id)
+  }
+
+  async endHold(id: string): Promise<void> {
+    await this.#query('end of a hold', 'select meridian.end_hold($1)', [id])
   }
 
   /** Stores the first vote, and wakes the waiting transaction. */

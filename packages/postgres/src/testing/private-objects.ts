@@ -7,12 +7,12 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   after_hole announce application_path apply_changes apply_news ask_for_parent assert_filters assert_guarded at_burial at_change
   at_commit_turn at_freeze at_handover at_ids at_late_check at_mixed at_signal await_deleter await_news await_tables await_vote
   awaited awaits_cascade
-  bound
+  begin_holds bound
   assign_claim can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
   claim_branches claim_key claim_values compile_claims create_claim_trigger
   claims_for commit_mixed compile_child compile_children continues copies_in coverage
   decision_for doubt durable
-  echoes end_blocker end_stream exempt_names
+  echoes end_blocker end_hold end_stream exempt_names
   first_gap follow follow_exemptions follow_value
   give_up_tenant global_parents global_right guard_ddl guard_period
   has_mark_after has_vote hmac hmac_pads

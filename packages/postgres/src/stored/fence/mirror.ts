@@ -40,6 +40,8 @@ interface Head {
   readonly isCompiled: boolean
   /** Whether writes are paused for a schema change. */
   readonly isPaused: boolean
+  /** Only in a proxy's poll: the keys that mixed transactions hold, by their requests (`mixed/hold-sql.ts`). */
+  readonly holds?: Readonly<Record<string, string>> | null
   /** The application's own name for the setting in which a session names its tenant. */
   readonly setting?: string | null
   /** The emergency lease that an operator has granted with `force-open`, while it runs. A fence of 0.5.0 reports none. */

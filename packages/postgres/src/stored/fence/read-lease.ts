@@ -1,3 +1,4 @@
+import { ALL_HOLDS, holdSql } from '../mixed/hold-sql.ts'
 import { WATCH_OLD } from '../upgrade/old-fence.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 import { PROXY_SESSION_SQL } from './proxy-sessions.ts'
@@ -9,7 +10,7 @@ import { PROXY_SESSION_SQL } from './proxy-sessions.ts'
 const CHANNEL = 'meridian_read_lease'
 
 /** The function that proxies poll. It returns what has changed in the fence since this session's last call. */
-export const WATCH_SQL = `${PROXY_SESSION_SQL}
+export const WATCH_SQL = `${PROXY_SESSION_SQL}${holdSql(CHANNEL)}
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
 declare
   seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');
@@ -18,7 +19,7 @@ begin
   changes := meridian.fence_changes(seen);
   if not (changes->'isOld')::boolean then
     perform set_config('meridian.seen', changes->>'version', false);
-    return changes;
+    return changes || jsonb_build_object('holds', ${ALL_HOLDS});
   end if;
   ${WATCH_OLD}
 end $$;`
@@ -33,6 +34,7 @@ end $$;`
  * waits until each proxy has confirmed, or until the read leases have expired. A poll that is sent after the notification
  * is answered after it, so it extends nothing. A proxy that has reported the shard as drained (no longer in use) is not
  * waited for. `abort PID` asks a proxy to roll back the transaction of that backend, and `changed` asks it to poll.
+ * `hold` and `free` concern mixed transactions (`mixed/hold-sql.ts`).
  * `admit` asks it to begin the transactions that it holds now, because a running transaction may wait for one of them.
  */
 export const READ_LEASE = {

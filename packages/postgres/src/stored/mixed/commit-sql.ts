@@ -7,6 +7,7 @@ import { HAS_GATE, WITHDRAWN } from '../setting-values.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
 import { FOR_OLD_HOME, HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
 import { DUPLICATES_SQL } from './duplicates-sql.ts'
+import { heldKeysSql } from './hold-sql.ts'
 import { PARENTS_SQL } from './parents-sql.ts'
 import {
   CLAIM_CHANGES,
@@ -69,7 +70,7 @@ function firstTenantSql(type: KeyType): string {
  * A tombstone is a global row with the key of a deleted one, from which other regions run their ON DELETE actions.
  *
  * A request is a JSON document. `changes` has the old and the new version of each changed row, `referenced` the global rows to
- * which their foreign keys refer, and `nonce` makes its id, a digest of the text, unique. `seal_request` encrypts and signs it,
+ * which their foreign keys refer, `held` the tenants whose readers must wait (`hold-sql.ts`), and `nonce` makes its id, a digest of the text, unique. `seal_request` encrypts and signs it,
  * because it passes through the application's session, and `open_request` reverses that. The last notice has the id as its column
  * name.
  *
@@ -198,6 +199,7 @@ declare
   tenant text := ${firstTenantSql(type)};
   changes jsonb := meridian.net_changes();
   claims jsonb := meridian.take_pending_claims();
+  held text;
   body bytea;
   request bytea;
 begin
@@ -207,13 +209,14 @@ begin
   if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
     ${raiseSql('prepare-mixed')};
   end if;
+  if changes <> '[]' then held := ${heldKeysSql(type)}; end if;
   if tenant is null then
     -- The home recognizes a takeover of this database by a tenant, so a transaction that has written none borrows one.
     select low into tenant from meridian.shard
       where meridian.open_token(low::text) = coalesce(nullif(current_setting('meridian.token', true), ''), token) limit 1;
     if found then perform meridian.admit(tenant::${type}); end if;
   end if;
-  body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
+  body := convert_to(jsonb_build_object('tenant', tenant, 'held', held, 'xid', pg_current_xact_id()::xid::text,
     'changes', changes || claims, 'referenced', meridian.global_parents(changes), 'nonce', gen_random_uuid())::text, 'UTF8');
   id := ${requestIdSql('body')};
   if length(body) > ${MIXED.bytesMax} then

@@ -30,8 +30,9 @@ begin
   ${NOTE_RESTART}
   insert into meridian.applied_mixed values ((new.news ->> 'mixed')::uuid, new.news ->> 'xid') returning ctid into noted;
   delete from meridian.applied_mixed where ctid = noted;
-  -- If this database is the origin, its foreign keys see the global rows from this commit on.
+  -- If this database is the origin, its foreign keys and readers see the global rows from this commit on.
   delete from meridian.due_reference where request = (new.news ->> 'mixed')::uuid;
+  perform meridian.end_hold((new.news ->> 'mixed')::uuid);
   return null;
 end $$;
 create or replace trigger at_mixed before insert on meridian.signal for each row when (new.news ? 'mixed') execute function meridian.at_mixed();
