@@ -162,6 +162,83 @@ it('calls the list complete after a switchover, and incomplete after a loss that
   expect(await command('quarantine list shop', [6])).toContain('unlisted')
 })
 
+it.each(['runs on', 'starts anew'])(
+  'takes the shutdown of a mere restart for no switchover, if the agent %s',
+  async (agent) => {
+    await using stack = new AsyncDisposableStack()
+    const first = stack.use(await startPostgres())
+    const second = stack.use(await startPostgres({ standbyOf: first }))
+    const servers = [first, ...others.slice(0, 1)]
+    await using regions = await startPostgresRegions({ ...SHOP, servers, members: { us: [second] } })
+    const { us, until } = regions
+    const write = (id: number) =>
+      until('us takes writes', () => us.sql(`insert into notes values (7, ${id})`).catch(() => undefined))
+    await regions.open([])
+    await write(1)
+    if (agent === 'starts anew') await us.stopAgent()
+    await first.stop()
+    await run(second, `alter system set primary_conninfo = ''`)
+    await run(second, 'select pg_reload_conf()')
+    await first.start()
+    // Without an agent, it could take writes under the old lease, and nobody would know.
+    if (agent === 'runs on') await until('the agent is back', () => us.count('set-standing') > 1).then(() => write(2))
+    await first.kill()
+    await run(second, 'select pg_promote()')
+    if (agent === 'starts anew') await us.startAgent()
+    await write(3)
+    expect(await regions.lost()).toMatchObject([{ id: 'unlisted', document: { unlisted: MAY_LACK } }])
+  },
+)
+
+it('generates no id of a lost commit again, and skips none in a switchover', async () => {
+  await using stack = new AsyncDisposableStack()
+  const first = stack.use(await startPostgres())
+  const second = stack.use(await startPostgres({ standbyOf: first }))
+  const third = stack.use(await startPostgres({ standbyOf: second }))
+  const schema = `create table kinds (id smallserial primary key); create table uses (id int primary key, kind smallint references kinds);
+    create sequence down increment -1;
+    create table notes (tenant bigint, id bigserial, narrow serial, down bigint default nextval('down'), primary key (tenant, id))`
+  await using regions = await startPostgresRegions({
+    schema,
+    tables: ['notes'],
+    global: ['kinds', 'uses'],
+    servers: [first, ...others.slice(0, 1)],
+    members: { us: [second, third] },
+  })
+  const { us, eu, sites, until, command } = regions
+  for (const [place, site] of sites.entries()) {
+    for (const name of ['kinds_id_seq', 'notes_id_seq', 'notes_narrow_seq'])
+      await site.sql(`alter sequence ${name} increment by 16 restart with ${16 + place}`)
+    await site.sql(`alter sequence down increment by -16 restart with ${-16 - place}`)
+  }
+  await regions.open()
+  await regions.settled()
+  await until('the restriction', () => command('tenant restrict shop/7 --to us'), MOVE_ABORTED)
+  await regions.settled(0)
+  const insert = `with notes as (insert into notes (tenant) select 7 from generate_series(1, $1::int) returning *),
+      kinds as (insert into kinds select from generate_series(1, least($1, 300)) returning id)
+    select array[max(id), max(narrow), -min(down), (select max(id) from kinds)]::float8[] as ids from notes`
+  const draw = async (count: number): Promise<number[]> =>
+    (await until('us takes writes', () => us.sql<{ ids: number[] }>(insert, [count]).catch(() => undefined)))[0].ids
+  const before = await draw(1)
+  await first.stop()
+  await run(second, 'select pg_promote()')
+  // A sequence logs 32 values ahead, and each refused insert uses one.
+  for (const [at, id] of (await draw(1)).entries()) expect(id - before[at]).toBeLessThan(16 * 1_000)
+
+  // Only the rows of `kinds` reach eu. They are more than a smallint can afford to skip unseen.
+  await until('eu follows again', async () => (await eu.sql('select from kinds')).length === 2)
+  await regions.settled(0)
+  await leaveBehind(second, third, until)
+  const lost = await draw(5_000)
+  await until('eu has the rows', async () => (await eu.sql(`select from kinds where id = ${lost[3]}`))[0])
+  await second.kill()
+  await run(third, 'select pg_promote()')
+  const after = await draw(1)
+  expect(after.map((id, at) => id > lost[at] && id % 16 === 0)).toEqual([true, true, true, true])
+  expect(after[1]).toBeLessThan(2 ** 31 / 50)
+})
+
 it('after a lossy promotion, the standbys list exactly what they had received, and follow again by themselves', async () => {
   await using stack = new AsyncDisposableStack()
   const first = stack.use(await startPostgres())

@@ -40,6 +40,51 @@ describe('a restored database', () => {
     },
   )
 
+  it('is told from a restart, and stays closed while no standby answers', async () => {
+    await using regions = await startNotes(servers)
+    const { us, eu } = regions
+    const [server] = servers
+    regions.cutStreams('eu', true)
+    // The agent outlives a crash. Then it is away during a clean restart.
+    await server.kill()
+    await server.start()
+    await regions.write(us, 2, [])
+    await us.stopAgent()
+    await server.stop()
+    await server.start()
+    await us.startAgent()
+    await regions.write(us, 3, [])
+
+    // Without either proof, the disk may be a snapshot.
+    await us.stopAgent()
+    await server.kill()
+    await server.start()
+    await us.startAgent()
+    await regions.until('status says so', async () =>
+      /until a standby shows.*postgres rejoin URL --accept-loss/.test(await regions.command('status', [0, 6])),
+    )
+    await regions.until('a refusal', () =>
+      us.sql('insert into notes values (1, 9)').catch(({ code }) => code === '40001'),
+    )
+    regions.cutStreams('eu', false)
+    await regions.write(us, 4)
+    expect([await regions.ids(eu), await regions.lost()]).toEqual([[1, 2, 3, 4], []])
+  })
+
+  it('of an owner without a standby stays closed until a person accepts the loss', async () => {
+    await using regions = await startNotes(servers)
+    const { us } = regions
+    await regions.command('range standbys shop/ --set none')
+    const restore = await backUp(servers[0], 'copy of the disk')
+    await regions.write(us, 2, [])
+    regions.cutStreams('eu', true)
+    await restore()
+    await regions.noted(us, /was restored.*stays closed.*--accept-loss/)
+    await regions.command(`postgres rejoin ${us.database.url()} --accept-loss --yes`)
+    await regions.write(us, 3, [])
+    expect(await regions.ids(us)).toEqual([1, 3])
+  })
+
   it('of an owner opens at a point in time if a person says so, and the standby keeps its rows', async () => {
     await using regions = await startNotes(servers)
     const { us, eu } = regions

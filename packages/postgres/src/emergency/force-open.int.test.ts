@@ -191,5 +191,7 @@ describe.each(findPostgres())('force-open on PostgreSQL $major', (programs) => {
     await rejoin(old, true)
     await forceOpen(old, ORDER)
     expect(await restored.writes(await restored.database.session())).toEqual(['ok', 'ok', 'ok'])
+    // The lost commits may have used the ids below that.
+    expect((await old.query('select from public.notes where id > 1000000')).rowCount).toBe(3)
   })
 })

@@ -1,3 +1,4 @@
+import { silentLogger } from '@meridian/loop'
 import { MeridianError } from '@meridian/topology'
 import type { KeyRange, ShardId } from '@meridian/topology'
 import { isLockTimeout, value } from '../db/connection.ts'
@@ -14,8 +15,9 @@ import { readInstallation } from '../stored/installation.ts'
 import { observe } from '../stored/observe.ts'
 import { readChecks } from '../stored/read-checks.ts'
 import type { DatabaseState } from '../stored/state.ts'
+import { skipUnseenIds } from '../streams/ids/skip-unseen-ids.ts'
 import { isSynchronous } from '../streams/plan/synchronous.ts'
-import { presentStanding } from '../streams/proof/boots.ts'
+import { presentStanding, recordBoot } from '../streams/proof/boots.ts'
 import { assertForcible, hindranceOf } from './choose.ts'
 import type { Hindrance } from './choose.ts'
 import { countWaiting, exclusively, interruptAgent, stopWaiting } from './sessions.ts'
@@ -85,6 +87,7 @@ export function forceOpen(db: Database, order: ForceOrder): Promise<ForcedOpen> 
     const first = await chooseShards(db, others)
     const { local } = first
     const endedSessions = isSynchronous(local) ? await (dryRun ? countWaiting(db) : stopWaiting(db)) : undefined
+    if (!dryRun) await skipLostIds(db, local)
     const { fence, hindrances } = dryRun
       ? first
       : await exclusively(db, async () => {
@@ -139,6 +142,13 @@ async function inEmergency<T>(db: Database, work: () => Promise<T>): Promise<T> 
     const advice = 'Look in pg_locks for the session that holds it, end that one, and run the command again'
     throw new MeridianError('RANGE_BUSY', `a lock on the schema meridian is taken. ${advice}`, { cause: error })
   }
+}
+
+/** After a promotion or a restore, does what the agent would do before it opens a range, so that no id is generated again. */
+async function skipLostIds(db: Database, { standing }: DatabaseState): Promise<void> {
+  // Only a promoted server is `resumed` before its start has been recorded.
+  if (standing === 'unrecorded' && (await presentStanding(db)) === 'resumed') await recordBoot(db)
+  await skipUnseenIds({ db, log: silentLogger })
 }
 
 interface Choice {

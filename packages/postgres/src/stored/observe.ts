@@ -13,7 +13,7 @@ import { RETENTION_SLOT_SQL } from './names.ts'
 import { errorCountSql } from './sql/error-count.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
 import { WRITES_PAUSED } from './sql/migration-sql.ts'
-import { BOOT_ID_SQL } from './sql/proof-sql.ts'
+import { BOOT_ID_SQL, IS_UNJUDGED } from './sql/proof-sql.ts'
 import { OLDEST_WRITERS_SQL } from './sql/writer-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
@@ -56,6 +56,7 @@ const ROLES = `(select concat(xmin, ' ', (select max(stored_at) from meridian.ro
 
 /** After a restore: the other databases whose ids this database's sequences have skipped so far. */
 const IDS_CHECKED = '(select ids_checked from meridian.restore)'
+const HAS_UNSEEN_IDS = `(select to_jsonb(restore) ->> 'ids_unseen_ms' is not null from meridian.restore)`
 
 /** SQL for a hash that changes when any of these rows is inserted, updated or deleted. */
 const versionsOf = (from: string): string => `hash_array_extended(array(select xmin from ${from}), 0)`
@@ -98,7 +99,7 @@ const TABLE_DIGESTS = `json_build_object(
 
 /** `to_jsonb` reads a column that the schema of an earlier release lacks. */
 const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn",
-  to_jsonb(boot) -> 'ended_by_promotion' as "endedByPromotion" from meridian.boot`
+  to_jsonb(boot) -> 'ended_by_promotion' as "endedByPromotion", ${IS_UNJUDGED} as "isUnjudged" from meridian.boot`
 
 /**
  * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the last version of the copies
@@ -137,7 +138,13 @@ const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn"
  *
  * `OLD_TERM` and `OLD_PUBLICATIONS` concern only the streams of release 0.4.0. Subtracting `'0/0'` turns an LSN into a number.
  */
-const stateSql = (forced: string, successors: string, roles = 'null', idsChecked = 'null'): string => `
+const stateSql = (
+  forced: string,
+  successors: string,
+  roles = 'null',
+  idsChecked = 'null',
+  hasUnseenIds = 'false',
+): string => `
 with recursive listed as (
   select c.oid, c.xmin, relnamespace, relname, tenant_column from meridian.listed_table join pg_class c on c.oid = relation
   where tenant_column is not null
@@ -174,10 +181,12 @@ select json_build_object(
                     and has_function_privilege('pg_reload_conf()', 'execute')
                     and current_setting('allow_alter_system', true) is distinct from 'off',
   'standing', coalesce((select standing from meridian.boot where id = ${BOOT_ID_SQL}), 'unrecorded'),
+  'lostWrites', (select to_jsonb(boot) -> 'lost_writes' from meridian.boot where id = ${BOOT_ID_SQL}),
   'boots', ${all(BOOTS)},
   'successors', ${successors},
   'roles', ${roles},
   'idsChecked', ${idsChecked},
+  'hasUnseenIds', ${hasUnseenIds},
   'saved', ${all('select distinct shard, saved_at as at from meridian.lost where saved_at is not null')},
   'changes', ${all(`
     select encode(start_key, 'hex') as start, document, version,
@@ -217,7 +226,7 @@ select json_build_object(
   'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
 
-const STATE = { name: 'meridian state', text: stateSql(FORCED, SUCCESSORS, ROLES, IDS_CHECKED) }
+const STATE = { name: 'meridian state', text: stateSql(FORCED, SUCCESSORS, ROLES, IDS_CHECKED, HAS_UNSEEN_IDS) }
 const STATE_OF_0_6 = { name: 'meridian state of 0.6', text: stateSql(FORCED, 'json_build_array()') }
 const STATE_OF_0_5 = { name: 'meridian state of 0.5', text: stateSql('null', 'json_build_array()') }
 const upgraded = new WeakSet<Database>()

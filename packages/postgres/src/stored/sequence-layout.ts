@@ -62,6 +62,28 @@ export function valuesLeft({ min, max, cycles }: SequenceOptions, step: bigint, 
   return cycles ? (max - min) / absolute(step) : ((step < 0n ? min : max) - last) / step
 }
 
+/** No sequence is assumed to generate more values in a millisecond, on average over a lost time and the outage after it. */
+const VALUES_PER_MS = 100n
+/** The clocks of two servers differ, so a lost time counts as at least this long. */
+const LOST_MS_MIN = 10_000n
+/** A sequence of a narrow type skips only a 100th of its remaining values, or a 16th as long as that is at most `few`. */
+const SHARE = { usual: 100n, ofFew: 16n, few: 10_000n }
+
+const least = (a: bigint, b: bigint): bigint => (a < b ? a : b)
+const greatest = (a: bigint, b: bigint): bigint => (a > b ? a : b)
+
+/**
+ * The furthest value that a sequence is taken to have reached in a time whose commits are lost.
+ *
+ * @param last the furthest value that anybody has seen
+ * @param limit the furthest value that the sequence and its columns allow
+ */
+export function endOfUnseen(last: bigint, step: bigint, limit: bigint, lostMs: bigint): bigint {
+  const left = greatest((limit - last) / step, 0n)
+  const affordable = greatest(left / SHARE.usual, least(left / SHARE.ofFew, SHARE.few))
+  return last + step * least(VALUES_PER_MS * greatest(lostMs, LOST_MS_MIN), affordable)
+}
+
 /**
  * Statements for one transaction that make a sequence generate `wanted`, beyond both its last value and `floor`.
  * `ALTER SEQUENCE` blocks `nextval` until the commit, so no value is generated in between.

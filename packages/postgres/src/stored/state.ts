@@ -257,6 +257,8 @@ export interface Boot {
   readonly endedLsn: number | null
   /** Set if the boot ended with the promotion of a physical standby. Releases before 0.8.0 did not record that. */
   readonly endedByPromotion?: boolean | null
+  /** Set until the agent has decided whether the quarantine must say that commits of this boot may be lost. */
+  readonly isUnjudged?: boolean
 }
 
 /**
@@ -408,14 +410,21 @@ export interface Overview {
   /** Whether the agent's role may change that setting, and reload the configuration. */
   readonly maySynchronize: boolean
   readonly standing: Standing
+  /**
+   * Whether the database has lost commits since it last took writes. False needs a proof, and true a later state that the agent
+   * has seen, or the operator's word. Otherwise only other databases can tell.
+   */
+  readonly lostWrites?: boolean | null
   readonly boots: readonly Boot[]
   /** The owners that this database relied on when it deleted rows. The schema of 0.6.0 records none. */
   readonly successors: readonly Successor[]
   /**
-   * After a restore, the sequences must advance past the ids that other databases have from this one. These are the databases for
-   * which that is done. Null once all are done.
+   * After a restore or a lossy promotion, the sequences must advance past the ids that other databases have from this one. These
+   * are the databases for which that is done. Null once all are done.
    */
   readonly idsChecked?: readonly NodeId[] | null
+  /** Set until the sequences have also skipped the ids that lost commits may have used, and that no database has seen. */
+  readonly hasUnseenIds?: boolean
   /** A text that changes with Meridian's record of the PostgreSQL roles, and with their passwords. Null without such a record. */
   readonly roles?: string | null
   /**

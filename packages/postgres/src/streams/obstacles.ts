@@ -4,6 +4,7 @@ import { memo } from '../db/memo.ts'
 import { markOf, subscriptionOf } from '../stored/state-queries.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { copiesOn } from './plan/copy-index.ts'
+import { THE_SEQUENCES } from './plan/restored.ts'
 
 // An obstacle is a message for the operator that says why the replication of some tenants makes no progress. The agent
 // attaches one to the status of each affected shard. A stream is a subscription of this database with its slot at the
@@ -20,9 +21,13 @@ export interface Obstacle {
 
 /** Builds a function that finds the first obstacle on some keys. It groups by text, as thousands of ranges share a few. */
 export const obstacleFinder = memo((obstacles: readonly Obstacle[], local: DatabaseState) => {
+  const keysOf = (on: Obstacle['on']): readonly KeyRange[] => {
+    if (typeof on !== 'string') return [on]
+    return on === THE_SEQUENCES ? local.copies : copiesOn(local, on)
+  }
   const texts = [...Map.groupBy(obstacles, ({ obstacle }) => obstacle)].map(([text, alike]) => ({
     text,
-    ranges: union(alike.flatMap(({ on }) => (typeof on === 'string' ? copiesOn(local, on) : [on]))),
+    ranges: union(alike.flatMap(({ on }) => keysOf(on))),
   }))
   return (keys: KeyRange): string | undefined => texts.find(({ ranges }) => overlapping(ranges, keys).length > 0)?.text
 })

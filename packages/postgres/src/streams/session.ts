@@ -19,6 +19,7 @@ import { COPIES_CHANNEL } from '../stored/sql/receiver-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { AGENT_LOCK, PING_EVERY_MS, takeAgentLock, WAITING } from './agent-lock.ts'
 import { recordBoot } from './proof/boots.ts'
+import type { Sighting } from './proof/sighting.ts'
 import { convert } from './upgrade/convert.ts'
 
 const APPLICATION = 'meridian agent'
@@ -106,6 +107,7 @@ export class Session {
    * @param signal closes all connections of the session
    * @param onWait is called repeatedly while another agent holds the lock
    * @param admit may refuse the database, before anything is locked or changed
+   * @param sighting what this agent has seen of the database in its previous session
    * @throws MeridianError UNAVAILABLE, FORBIDDEN, CONFIG_INVALID
    */
   static async open(
@@ -114,6 +116,7 @@ export class Session {
     signal: AbortSignal,
     onWait = (): void => {},
     admit?: (db: Client) => Promise<void>,
+    sighting?: Sighting,
   ): Promise<Session> {
     const options = { applicationName: APPLICATION, connectTimeoutMs: ANSWER_MS_MAX }
     // The connection has the name `WAITING` until it holds the lock, so that the active agent's cleanup below does not terminate
@@ -152,7 +155,7 @@ export class Session {
     // Create the heartbeat row (mark), upgrade an old release's records, and record this start of the server.
     await control.query(OWN_MARK)
     await convert(control, node)
-    await recordBoot(control)
+    await recordBoot(control, sighting)
     // These are the channels of `onNews` and `onMixedRequest`.
     await control.query(`listen ${COPIES_CHANNEL}; listen ${MIXED_CHANNEL}`)
     // If a schema change had paused writes, extend the pause: the other databases may have committed that change meanwhile.

@@ -52,6 +52,6 @@ export const PRIVATE_RELATIONS = namesIn(`
   schema schema_step schema_version seen seen_before seen_catalog seen_n_seq signal stamp stream stuck_cascade
   successor
   taken tenant_change_count tentative_image tombstone
-  unchecked unclaimed_write unconfirmed_lsn unrecorded uuid_key_rule
+  unchecked unclaimed_write unconfirmed_lsn uncrashed unrecorded uuid_key_rule
   versions
   willing_until worker_restart`)

@@ -20,6 +20,7 @@ import type {
 } from '../../src/stored/state.ts'
 import type { AppliedMark } from '../../src/streams/lost/list-received.ts'
 import type { News } from '../../src/streams/news.ts'
+import { lostWritesSince } from '../../src/streams/proof/sighting.ts'
 import { voided } from '../../src/streams/steps/copies.ts'
 import { copiesOf, withCopy } from './copies.ts'
 import type { CopyRow } from './copies.ts'
@@ -141,13 +142,21 @@ const emptyDisk = () => ({
   isHomeWhole: false,
   fenceRows: [] as FenceRow[],
   synchronousNames: '',
-  boot: { id: '', standing: 'resumed' as Standing },
+  boot: { id: '', standing: 'resumed' as Standing, lostWrites: null as boolean | null },
   ended: [] as Boot[],
   successors: [] as readonly Successor[],
   timeline: 1,
   probedMs: 0,
 })
 export type Disk = ReturnType<typeof emptyDisk>
+
+/** One start of the server. `lostWrites` is what a clean shutdown or an agent that has kept running shows about it. */
+interface Start {
+  readonly id: string
+  readonly replayed: number
+  readonly wasStandby: boolean
+  readonly lostWrites: boolean | null
+}
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
 
@@ -184,7 +193,7 @@ export class Database {
   /** When the server's physical standbys were started. They cannot follow a restored server, so a restore replaces them. */
   physicalStandbysSinceMs = -Infinity
   #parsed: { readonly rows: readonly CopyRow[]; readonly copies: readonly Copy[] } | undefined
-  #start = { id: 'first', replayed: 0, wasStandby: false }
+  #start: Start = { id: 'first', replayed: 0, wasStandby: false, lostWrites: false }
 
   constructor(node: NodeId, major: number, clock: { nowMs: number }) {
     this.node = node
@@ -279,10 +288,10 @@ export class Database {
     for (const lost of [this.workers, this.transactions, this.leases]) lost.clear()
   }
 
-  start(wasStandby: boolean): void {
+  start(wasStandby: boolean, lostWrites: boolean | null = null): void {
     this.isUp = true
     this.close(this.disk.fenceRows)
-    this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, wasStandby }
+    this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, wasStandby, lostWrites }
   }
 
   /**
@@ -305,7 +314,7 @@ export class Database {
    */
   recordBoot(): void {
     const { boot, slots, mark, probedMs, ended } = this.disk
-    const { id, replayed, wasStandby } = this.#start
+    const { id, replayed, wasStandby, lostWrites } = this.#start
     if (boot.id === id) return
     const lostSlots = this.copies.length > 0 && !slots.has(RETENTION_SLOT)
     const endedMs = Math.max(probedMs, mark.wallMs)
@@ -313,7 +322,8 @@ export class Database {
     const endedLsn = lostSlots || isPromoted ? replayed : null
     ended.push({ id: boot.id, system: null, endedMs, endedLsn, endedByPromotion: isPromoted })
     const stays = boot.standing === 'behind' || boot.standing === 'restored' || isPromoted
-    this.disk.boot = { id, standing: stays ? boot.standing : lostSlots ? 'restored' : 'started' }
+    const standing = stays ? boot.standing : lostSlots || lostWrites === true ? 'restored' : 'started'
+    this.disk.boot = { id, standing, lostWrites: lostWritesSince(boot, lostWrites) }
   }
 
   /**
@@ -357,6 +367,7 @@ export class Database {
       synchronousNames: disk.synchronousNames,
       maySynchronize: true,
       standing: disk.boot.id === this.#start.id ? disk.boot.standing : 'unrecorded',
+      lostWrites: disk.boot.lostWrites,
       boots: [...disk.ended, { id: disk.boot.id, system: null, endedMs: null, endedLsn: null }],
       successors: disk.successors,
       saved,

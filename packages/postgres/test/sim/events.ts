@@ -145,6 +145,12 @@ const EVENTS = {
   kill: (world, db) => void world.agents.delete(db.node),
   leave: (world, db) => world.stopAsPlanned(db),
   stop,
+  /** A restart that provably loses nothing: after a clean shutdown, or a crash that the agent has outlived. */
+  restart(world, db) {
+    stop(world, db)
+    db.start(false, false)
+    world.startAgent(db)
+  },
   cut,
   /** The connection between the database and the range's owner fails. */
   sever: (world, db, tenant) => void db.severed.add(world.database(world.ranges.of(tenant).owner)),
@@ -165,6 +171,11 @@ const EVENTS = {
   /** Asserts that the database accepts writes for the tenant. */
   serves(world, db, tenant) {
     if (!db.admits(tenant)) throw new Violation('planning ends', `${db.node} is closed at ${world.clock.nowMs}`)
+  },
+  /** Asserts that the database refuses writes for the tenant, and tells the operator how to open it. */
+  'stays-closed'(world, db, tenant) {
+    if (!world.position(db.node, world.ranges.of(tenant))?.obstacle?.includes('--accept-loss') || db.admits(tenant))
+      throw new Violation('complete copy', `${db.node} does not wait for a person at ${world.clock.nowMs}`)
   },
   /** The range is missing from the agent's assignments for a moment. */
   gap({ agents }, { node }, tenant) {
@@ -194,6 +205,11 @@ const EVENTS = {
   'back-up': (world, db) => void world.backups.set(db.node, db.snapshot()),
   restore: (world, db) => restoreFrom(world, db, world.backups.get(db.node), 'backup'),
   'restore-disk': (world, db) => restoreFrom(world, db, world.backups.get(db.node), 'disk'),
+  /** As `restore-disk`, under an agent that keeps running, and so has seen later marks. */
+  'restore-watched'(world, db) {
+    restoreFrom(world, db, world.backups.get(db.node), 'disk')
+    db.start(false, true)
+  },
   /** Fails over to a physical standby that lacks the commits of the last tick. */
   promote: (world, db) => promote(world, db, 1),
   /** Fails over to a physical standby that lacks the commits of several ticks, which other regions have received. */
@@ -311,7 +327,7 @@ export const DAMAGES: readonly Kind[] = ['restore', 'restore-disk', 'promote', '
 export function play(world: World, event: Event): void {
   const [kind, node = '', what = 'a'] = event.split(' ')
   if (kind !== 'wait' && kind !== 'advice') world.say(event)
-  if ([...DAMAGES, 'promote-behind', 'drop'].includes(kind ?? '')) world.ledger.isIntact = false
+  if ([...DAMAGES, 'promote-behind', 'restore-watched', 'drop'].includes(kind ?? '')) world.ledger.isIntact = false
   const handle: EventHandler = EVENTS[kind as Kind]
   handle(world, world.database(node), what)
 }

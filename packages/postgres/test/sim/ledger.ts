@@ -166,7 +166,7 @@ export class Ledger {
 
   /**
    * Checks that a plan treats no unfinished initial copy as complete, and reopens no restored database while a standby
-   * that answers has rows which it has lost.
+   * has rows which it has lost. A silent standby is exempt only if another standby of the range answers.
    */
   checkPlan(db: Database, { peers, assignments }: Facts, steps: readonly Step[]): void {
     if (
@@ -174,8 +174,11 @@ export class Ledger {
     )
       throw new Violation('complete copy', `${db.node} seals a first copy that has not ended`)
     if (!steps.some((step) => step.kind === 'set-standing' && step.standing === 'resumed')) return
-    for (const other of this.#databases.filter(({ node }) => typeof peers.get(node) === 'object'))
-      for (const assignment of assignments.filter(({ role }) => role === 'leader'))
+    const answers = (node: NodeId): boolean => typeof peers.get(node) === 'object'
+    const counts = ({ node }: Database, { learners }: Assignment): boolean =>
+      answers(node) || (learners.includes(node) && !learners.some(answers))
+    for (const assignment of assignments.filter(({ role }) => role === 'leader'))
+      for (const other of this.#databases.filter((each) => counts(each, assignment)))
         for (const copy of within(other.copies, assignment).filter(hasStream)) {
           if (copy.position.generation !== assignment.generation) continue
           // Writes after the standby's last mark are a limit in restore.md.

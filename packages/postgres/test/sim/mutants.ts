@@ -171,6 +171,8 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     'complete copy',
     withChangedSteps((step) => (step.kind === 'set-standing' ? { ...step, standing: 'resumed' } : step)),
   ],
+  ['takes a disk snapshot for a plain restart', 'complete copy', withFalseState(() => ({ lostWrites: false }))],
+  ['needs a standby after a plain restart', 'planning ends', withFalseState(() => ({ lostWrites: null }))],
   [
     'takes a first copy for complete',
     'complete copy',

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { nodeId } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
 import { isKept } from '../../src/stored/state-queries.ts'
 import type { DatabaseState } from '../../src/stored/state.ts'
 import type { Entry, Row } from './database.ts'
@@ -8,6 +9,8 @@ import type { Trace } from './traces.ts'
 
 // The fixed scenarios (stories) of the agents' simulation. An event has a kind, a region (`us`, `eu` or `ap`), and an
 // optional argument, usually a tenant that stands for its key range. `events.ts` defines the kinds.
+
+const [EU, AP] = [nodeId('eu'), nodeId('ap')]
 
 /** Short traces for `us`, which owns everything at first, and its standby `eu`. They also run on real PostgreSQL. */
 export const STORIES: Readonly<Record<string, readonly Event[]>> = {
@@ -131,6 +134,19 @@ const PROMOTION_STORIES: readonly (readonly Event[])[] = [
   ['takeover eu', 'promote us', 'start us'],
 ]
 
+/** Stories in which `us` starts again, with its standbys. It opens only with a proof, a standby's answer, or a person's consent. */
+const START_STORIES: readonly (readonly [readonly NodeId[], ...Event[]])[] = [
+  [[EU], 'stop eu', 'restart us', REST, 'serves us'],
+  [[EU], 'stop eu', 'stop us', 'start us', REST, 'stays-closed us', 'start eu', REST, 'serves us'],
+  [[EU, AP], 'stop eu', 'stop us', 'start us', REST, 'serves us'],
+  [[], 'stop eu', 'stop us', 'start us', REST, 'serves us'],
+  // A clean restart does not settle the doubt about the start before it.
+  [[EU], 'back-up us', REST, 'stop eu', 'restore-disk us', 'start us', REST, 'restart us', REST, 'stays-closed us'],
+  [[], 'back-up us', REST, 'restore-watched us', 'start us', REST, 'stays-closed us'],
+  // Only the marks in the stream of a range that has moved away show the loss.
+  [[], 'split us b', 'transfer eu b', REST, 'back-up us', REST, 'restore us', 'start us', REST, 'stays-closed us a'],
+]
+
 /** Stories of synchronous replication. Each runs with and without strict mode. */
 const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
   // The standby dies, then the owner, and the stale standby comes back first.
@@ -247,6 +263,12 @@ export const STORY_TRACES: readonly Trace[] = [
     events: [REST, ...events],
   })),
   ...LEASE_STORIES.map((events): Trace => ({ seed: 0, majors: [17, 17], standbys: [], events: [REST, ...events] })),
+  ...START_STORIES.map(([standbys, ...events]): Trace => ({
+    seed: 0,
+    majors: [17, 17, 17],
+    standbys,
+    events: [REST, ...events],
+  })),
   ...RESTORED_STANDBY,
   ...SYNCHRONOUS_STORIES.flatMap((events) =>
     [false, true].map((isStrict): Trace => ({ seed: 0, majors: [17, 17, 17], isSynchronous: true, isStrict, events })),

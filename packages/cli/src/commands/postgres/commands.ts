@@ -271,8 +271,8 @@ function addRepairCommands(postgres: Command): void {
     postgres,
     'rejoin',
     'Let a restored database take the place of the former one.',
-    'Run it after a restore, when the former database is stopped for good. The agent then registers again. If a standby has ' +
-      'later writes, the ranges of the database stay closed until you transfer them there. With --all, each range continues ' +
+    'Run it after a restore, when the former database is stopped for good. The agent then registers again. The ranges ' +
+      'of the database stay closed until you transfer them to a standby with later writes, or accept the loss. With --all, each range continues ' +
       'with the newest rows that any backup has, and the command exits with 6 if a range has not opened in time. docs/postgres/restore.md has the steps.',
   )
   rejoin

@@ -79,7 +79,7 @@ export function runRejoin(context: CommandContext, named: readonly string[], opt
     }
     const ranges = acceptLoss
       ? 'Ranges that it owns open with its rows. Standbys with later rows keep them: see `meridian quarantine list`.'
-      : 'Ranges that it owns stay closed if a standby has later rows: see `meridian status`.'
+      : 'If it was restored, its ranges stay closed until you transfer them or accept the loss: see `meridian status`.'
     context.terminal.show(
       () => ({ dryRun, acceptLoss, databases: [...databases.keys()], erasures, erasuresChecked: client !== undefined }),
       () => [

@@ -19,9 +19,14 @@ create table if not exists meridian.boot (
   ended_ms bigint,
   ended_lsn numeric
 );
--- ended_cleanly: the promoted server has all WAL of the former primary. NULL until the agent has checked that.
+-- ended_cleanly: this database has all WAL of that boot, and no later boot has taken writes. NULL until the agent has checked that.
 alter table meridian.boot add if not exists ended_by_promotion boolean, add if not exists ended_cleanly boolean;
+-- doubt: the boot may have been cut short. It is 'open' while the WAL can still prove a clean shutdown, and otherwise 'final'.
+-- lost_writes: see Overview in state.ts.
+alter table meridian.boot add if not exists doubt text, add if not exists lost_writes boolean;
 insert into meridian.boot (id, standing) values ('', 'resumed') on conflict do nothing;
+-- Only a clean shutdown keeps the row of this table as it is. Every recovery deletes it, and a dump changes its xmin.
+create unlogged table if not exists meridian.uncrashed (xact xid not null);
 -- What is left to do after a restore. ids_checked: see Overview in state.ts. prepared_in is the boot in which
 -- "postgres rejoin --all" has finished its changes.
 create table if not exists meridian.restore (
@@ -29,6 +34,8 @@ create table if not exists meridian.restore (
   ids_checked text[],
   prepared_in text
 );
+-- Ids that nobody has seen may have been generated since ids_unseen_ms. id_floors has the value that each sequence must pass.
+alter table meridian.restore add if not exists ids_unseen_ms bigint, add if not exists id_floors jsonb;
 insert into meridian.restore default values on conflict do nothing;
 -- The owners that this database relied on when it deleted rows: see Successor in state.ts.
 create table if not exists meridian.successor (
@@ -60,6 +67,10 @@ create or replace trigger after_hole before update on meridian.mark
   for each row when (new.shard = '' and (new.n <> old.n + 1 or new.prior_boot <> old.boot)) execute function meridian.after_hole();
 alter table meridian.mark enable replica trigger after_hole;
 ${CHANGES_SQL}`
+
+/** A condition on `meridian.boot`: the agent has yet to decide whether commits of this boot may be lost. It suits older schemas too. */
+export const IS_UNJUDGED = `(select (b ->> 'ended_by_promotion' = 'true' or b ->> 'doubt' is not null) is true and b ->> 'ended_cleanly' is null
+  from to_jsonb(boot) b)`
 
 /** SQL for the id of the present boot. Loading a dump into a running server changes it too. */
 export const BOOT_ID_SQL = `(extract(epoch from pg_postmaster_start_time()) || ' ' || 'meridian.boot'::regclass::oid)`

@@ -33,6 +33,14 @@ export const WATCHED_SEQUENCES = `
   from (${SEQUENCE_FEEDS}) feeds join meridian.listed_table using (relation)
     full join (${nonLocalSequencesSql('select relation::oid from meridian.listed_table')}) non_local (sequence) using (sequence)`
 
+/** As {@link WATCHED_SEQUENCES}, and also with a row for each column whose foreign key refers to a column that a sequence fills. */
+export const SEQUENCE_HOLDERS = `
+  with watched as materialized (${WATCHED_SEQUENCES}) table watched
+  union select sequence, conrelid, conkey[array_position(confkey, number::int2)], referring.tenant_column
+  from watched join pg_constraint on contype = 'f' and confrelid = relation and number::int2 = any(confkey)
+    join meridian.listed_table referring on referring.relation = conrelid
+  where watched.tenant_column is not null`
+
 /** A condition on `pg_sequence`: the connected role can read the sequence's value. */
 export const IS_READABLE = `has_sequence_privilege(seqrelid, 'select')
       and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')`

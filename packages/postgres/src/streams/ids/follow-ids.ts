@@ -16,9 +16,12 @@ const STEPS_MIN = 1_000n
 /** The most calls of `nextval` for one sequence in one poll. */
 const STEPS_MAX = 200_000n
 
-/** Publishes the sequence values, if this database owns a range and has passed the check for a restore (`resumed`). */
+/**
+ * Publishes the sequence values, if this database owns a range and has passed the check for a restore (`resumed`). After a loss of
+ * commits it first skips their ids, because its report replaces the one from which it learns of them.
+ */
 const REPORT_IDS = `select meridian.tell_ids(), meridian.durable() from meridian.boot where ended_ms is null and standing = 'resumed'
-  and exists (select from meridian.copy where document ->> 'state' = 'leading')`
+  and exists (select from meridian.copy where document ->> 'state' = 'leading') and (select ids_unseen_ms is null from meridian.restore)`
 
 /**
  * Keeps this database's sequences close to those of the other regions. Before it takes a tenant over, a database must

@@ -3,7 +3,7 @@ import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { durably } from '../../stored/durably.ts'
-import { COLUMNS_MAX, IS_READABLE, WATCHED_SEQUENCES } from '../../stored/sql/sequence-sql.ts'
+import { COLUMNS_MAX, IS_READABLE, SEQUENCE_HOLDERS } from '../../stored/sql/sequence-sql.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../../stored/table-locks.ts'
 
 // Reads sequences, and advances them while applications use them. Each region generates ids with the same increment at
@@ -18,9 +18,10 @@ const NOT_PERMITTED = '42501'
 export interface IdSequence {
   /** The sequence's quoted name, with its schema. */
   readonly name: string
+  /** Negative only in the result of {@link readAllSequences}. */
   readonly step: bigint
   readonly cache: bigint
-  /** The highest value that both the sequence and its columns allow. */
+  /** The furthest value that both the sequence and its columns allow. */
   readonly top: bigint
   readonly next: bigint
   /** The highest value that another owner has reported for this sequence. */
@@ -32,13 +33,14 @@ export interface IdSequence {
 /** A condition on `meridian.drawn` that excludes reports from before a schema change, when a name may have meant another sequence. */
 export const OF_THIS_SCHEMA = 'freezes = (select freezes from meridian.schema)'
 
-/** As `meridian.id_sequences()`, but also with the sequences of tenant columns. */
+/** As `meridian.id_sequences()`, but with every sequence that must not repeat a value. `top` also respects referring columns. */
 const ALL_SEQUENCES = `(
-  select sequence::regclass, sequence::regclass::text as name, seqincrement as step, seqcache as cache, least(seqmax, ${COLUMNS_MAX}) as top
-  from (${WATCHED_SEQUENCES}) watched join pg_sequence on seqrelid = sequence
+  select sequence::regclass, sequence::regclass::text as name, seqincrement as step, seqcache as cache,
+    case when seqincrement > 0 then least(seqmax, ${COLUMNS_MAX}) else greatest(seqmin, -${COLUMNS_MAX}) end as top
+  from (${SEQUENCE_HOLDERS}) watched join pg_sequence on seqrelid = sequence
     left join pg_attribute on (attrelid, attnum) = (relation, number) left join pg_type y on y.oid = atttypid
-  where (tenant_column is not null or relation is null) and seqincrement > 0 and not seqcycle and ${IS_READABLE}
-  group by sequence, seqincrement, seqcache, seqmax) sequences`
+  where (tenant_column is not null or relation is null) and not seqcycle and ${IS_READABLE}
+  group by sequence, seqincrement, seqcache, seqmin, seqmax) sequences`
 
 const readSql = (sequences: string): string => `
 select name, step, cache, top, meridian.next_of(sequence) as next, reported, has_sequence_privilege(sequence, 'usage, update') as "isUsable"
@@ -50,7 +52,7 @@ order by 1`
 export const readIdSequences = (db: Database): Promise<IdSequence[]> =>
   readSequences(db, { name: 'meridian ids', text: readSql('meridian.id_sequences()') })
 
-/** As {@link readIdSequences}, but also with the sequences that generate the ids of tenants. */
+/** As {@link readIdSequences}, but also with the sequences that generate the ids of tenants, and with descending ones. */
 export const readAllSequences = (db: Database): Promise<IdSequence[]> =>
   readSequences(db, { text: readSql(ALL_SEQUENCES) })
 
@@ -68,11 +70,11 @@ async function readSequences(db: Database, query: { name?: string; text: string 
 }
 
 /**
- * How many values the sequence must skip so that its next value is above `floor`. Its last value then stays at or below `floor`,
+ * How many values the sequence must skip so that its next value is beyond `floor`. Its last value then has not passed `floor`,
  * so two databases never chase each other.
  */
 export const stepsTo = ({ next, step }: IdSequence, floor: bigint): bigint =>
-  next > floor ? 0n : (floor - next) / step + 1n
+  (next - floor) * step > 0n ? 0n : (floor - next) / step + 1n
 
 /** Why the sequence cannot be advanced past `floor`, with the remedy. Undefined if it can. */
 export function whyStuck(sequence: IdSequence, floor: bigint): string | undefined {
@@ -92,8 +94,8 @@ export async function skipValues(
 ): Promise<void> {
   const sequence = `${quoteText(name)}::regclass`
   await db.query(`discard sequences; select from (
-    select nextval(${sequence}) as id from (select generate_series(1, ${stepsMax})) steps where (select meridian.next_of(${sequence})) <= ${floor}
-    ) drawn where id > ${floor - step} limit 1`)
+    select nextval(${sequence}) as id from (select generate_series(1, ${stepsMax})) steps where (select meridian.next_of(${sequence})) ${step > 0n ? '<=' : '>='} ${floor}
+    ) drawn where id ${step > 0n ? '>' : '<'} ${floor - step} limit 1`)
 }
 
 /** As {@link skipValues}, in one round trip for many sequences that cache no values. */
@@ -122,7 +124,7 @@ export async function skipValuesOfAll(
  */
 export async function jump(db: Database, { name }: IdSequence, floor: bigint, wait = LOCK_TIMEOUT): Promise<boolean> {
   const set = `select setval(seqrelid, (next + div($2 - next, seqincrement) * seqincrement)::bigint)
-    from pg_sequence, meridian.next_of($1::regclass) next where seqrelid = $1::regclass and next <= $2`
+    from pg_sequence, meridian.next_of($1::regclass) next where seqrelid = $1::regclass and ($2 - next) * seqincrement >= 0`
   const work = async (): Promise<true> => {
     await db.query(`alter sequence ${name} no cycle`)
     await rows(db, set, [name, String(floor)])

@@ -1,5 +1,6 @@
 import { MeridianError } from '@meridian/topology'
 import { rows, transaction, value } from '../../db/connection.ts'
+import { furthest } from '../../stored/sequence-layout.ts'
 import type { Position } from '../../stored/state.ts'
 import type { StepContext } from '../steps/context.ts'
 import { findHighestIds } from './highest-ids.ts'
@@ -17,6 +18,8 @@ import type { IdSequence } from './id-sequences.ts'
 /** Up to `few` steps, `nextval` is as quick as `ALTER SEQUENCE`. `most` steps take about a second. */
 const STEPS = { few: 20_000n, most: 2_000_000n }
 const LAST_WAIT = '1s'
+/** If its tables cannot be scanned in time, a sequence skips this many steps, but at most this fraction of its remaining values. */
+const MARGIN = { steps: 1_000_000n, partOfRoom: 100n }
 
 type Context = Pick<StepContext, 'db' | 'clock' | 'log'>
 
@@ -39,14 +42,18 @@ export async function passIds(context: Context, bases: readonly Position[]): Pro
   const isReported = ({ node, n, barrier }: Position): boolean =>
     barrier !== undefined && reports.some((each) => each.source === node && each.n >= n)
   const highest = bases.every(isReported) ? undefined : await findHighestIds(db, sequences, clock)
-  if (highest?.unread.length)
-    log.warn({ tables: highest.unread }, 'the highest ids were not found in time, so the sequences skip a margin')
+  const unread = highest?.unread ?? []
+  if (unread.length > 0)
+    log.warn(
+      { tables: unread.map(({ table }) => table) },
+      'the highest ids were not found in time, so the sequences skip a margin',
+    )
   const smallGaps = new Map<IdSequence, bigint>()
   for (const sequence of sequences) {
-    const [reported, found] = [sequence.reported, highest?.floors.get(sequence.name)]
-    // The higher of the two, either of which may be missing.
-    const floor = found !== undefined && found > (reported ?? found - 1n) ? found : reported
-    if (floor === undefined) continue
+    const margin = unread.some(({ name }) => name === sequence.name) ? endOfMargin(sequence) : undefined
+    const known = [sequence.reported, highest?.floors.get(sequence.name), margin].filter((id) => id !== undefined)
+    if (known.length === 0) continue
+    const floor = furthest(sequence.step, known)
     const [why, steps] = [whyStuck(sequence, floor), stepsTo(sequence, floor)]
     if (why !== undefined) log.warn({ reason: why }, 'a sequence was not moved on')
     else if (steps > STEPS.few || sequence.cache > 1n) await advanceSequence(context, sequence, floor)
@@ -55,8 +62,18 @@ export async function passIds(context: Context, bases: readonly Position[]): Pro
   if (smallGaps.size > 0) await skipValuesOfAll(db, smallGaps, LAST_WAIT)
 }
 
+function endOfMargin({ reported, next, step, top }: IdSequence): bigint {
+  const known = reported ?? next - step
+  const [margin, share] = [MARGIN.steps * step, (top - known) / MARGIN.partOfRoom]
+  return known + (margin < share ? margin : share)
+}
+
 /** Advances one sequence that is far behind or caches values: by `setval` if it can be locked, and else by `nextval`. */
-export async function advanceSequence({ db, log }: Context, sequence: IdSequence, floor: bigint): Promise<void> {
+export async function advanceSequence(
+  { db, log }: Omit<Context, 'clock'>,
+  sequence: IdSequence,
+  floor: bigint,
+): Promise<void> {
   const { name } = sequence
   const steps = stepsTo(sequence, floor)
   if ((await jump(db, sequence, floor)) || steps === 0n) return
@@ -71,7 +88,7 @@ export async function advanceSequence({ db, log }: Context, sequence: IdSequence
   if (steps > STEPS.most)
     throw new MeridianError(
       'UNAVAILABLE',
-      `the sequence ${name} is far behind that of the former owner, and the agent cannot alter it. ` +
+      `the sequence ${name} must skip many values, and the agent cannot alter it. ` +
         `End the transactions that have used it (see pg_locks), or let the agent's role own it`,
     )
 }

@@ -231,6 +231,7 @@ export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined)
   }
   const positions = within(local.copies, keys).flatMap(positionsOf)
   const isUnsettled =
+    local.boots.some(({ isUnjudged }) => isUnjudged) ||
     overlapping(heldAssignments(facts), keys).length > 0 ||
     positions.some((at) => at && isKnownToWriter(facts, at) === false)
   return isUnsettled ? 'does not know yet what a restore or a promotion has lost' : undefined

@@ -129,8 +129,10 @@ describe('a leader', () => {
     ['finds that one has', { standing: 'started', ...endedAt(1) }, {}, '', 'behind'],
     ['also of a boot that it never saw', { standing: 'started', boots: [] }, {}, '', 'behind'],
     ['asks the others first', { standing: 'started' }, undefined, 'wait', undefined],
-    ['needs no answer after a restart', { standing: 'started' }, 'down', '', 'resumed'],
-    ['needs it after a restore', { standing: 'restored' }, 'down', 'obstacle', undefined],
+    ['needs no answer with a proof', { standing: 'started', lostWrites: false }, 'down', '', 'resumed'],
+    ['needs it without one', { standing: 'started', lostWrites: null }, 'down', 'obstacle', undefined],
+    ['waits for a person if writes are lost', { standing: 'restored', lostWrites: true }, {}, '', 'behind'],
+    ['needs an answer after a restore', { standing: 'restored', lostWrites: null }, 'down', 'obstacle', undefined],
     ['stays behind when the standby falls silent', { standing: 'behind' }, 'down', 'obstacle', undefined],
   ])('whose server has started %s', (_, local, peer, expected, standing) => {
     const facts = factsOf(US, local, peer)

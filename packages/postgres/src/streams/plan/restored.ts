@@ -1,10 +1,18 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { holds, minus, overlapping } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
-import { isBefore, isDoubted, positionOf, hasInItsPast } from '../../stored/state-queries.ts'
+import {
+  hasInItsPast,
+  isBefore,
+  isDoubted,
+  markOf,
+  ownMark,
+  positionOf,
+  steadyFrom,
+} from '../../stored/state-queries.ts'
 import type { Position } from '../../stored/state.ts'
 import { isLostInPromotion } from './promotion.ts'
-import { allAnswer, reachable, waitForPeers } from './step.ts'
+import { allAnswer, peerState, reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 
 // Prevents a database that was restored from a backup from taking writes as if nothing were missing.
@@ -13,8 +21,9 @@ import type { Assignment, Facts, Planned } from './step.ts'
 // two would diverge. So us-east stays closed until the operator moves its ranges to eu-west, or accepts the loss.
 //
 // A restored disk can look like a plain restart, so each boot (one run of the server) is checked. Its standing begins
-// as `started`, or as `restored` if the replication slots are gone. It becomes `behind` if another database has writes
-// that this one has lost, and otherwise `resumed`. Only a resumed database opens its ranges.
+// as `started`, or as `restored` if the replication slots are gone. It becomes `behind` if this database is known
+// to have lost writes, and otherwise `resumed`. Only a resumed database opens its ranges. Silence shows nothing, so without a
+// proof that it has lost nothing, the database waits for a standby's answer.
 
 /** Another database that has writes which this database has lost, and how far its copy has come. */
 interface Ahead {
@@ -26,6 +35,9 @@ interface Ahead {
    */
   readonly follows: ShardId | undefined
 }
+
+/** The subject of the step without which no range opens after a loss of commits. */
+export const THE_SEQUENCES = 'the sequences'
 
 const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`, which deletes no row'
 
@@ -57,6 +69,43 @@ const owned = memo((assignments: readonly Assignment[]): Assignment[] =>
 export const heldAssignments = ({ local, assignments }: Facts): Assignment[] =>
   local.standing === 'resumed' ? [] : owned(assignments)
 
+/** Whether another database has received a mark that this one has lost. That also shows the loss of a range without a standby. */
+function hasLostMark(facts: Facts): boolean {
+  const { local, self } = facts
+  return reachable(facts).some((state) => {
+    const mark = markOf(state, steadyFrom(state, self)?.name)
+    // An older mark may be left from a loss that the operator has accepted.
+    if (mark === undefined || mark.wallMs <= (ownMark(local)?.wallMs ?? 0)) return false
+    return hasInItsPast(local, mark) === false && !isLostInPromotion(local, mark)
+  })
+}
+
+const isBehind = (facts: Facts, held: readonly Assignment[]): boolean =>
+  held.some((assignment) => furthestAhead(facts, assignment)) ||
+  hasLostMark(facts) ||
+  (facts.local.lostWrites === true && allAnswer(facts))
+
+/** Whether the range has standbys, and none of them answers. The row filters stand in while the region knows of none. */
+function hasOnlySilentStandbys(facts: Facts, assignment: Assignment): boolean {
+  const readers = facts.local.filters.flatMap(({ reader, keys }) =>
+    reader && overlapping(keys, assignment).length > 0 ? [reader] : [],
+  )
+  const standbys = (assignment.learners.length > 0 ? assignment.learners : readers).filter((node) =>
+    facts.peers.has(node),
+  )
+  return standbys.length > 0 && standbys.every((node) => peerState(facts, node) === undefined)
+}
+
+/** Why the database needs an answer that has not come. A start that has provably lost nothing depends on no other region. */
+function whyAnswerIsNeeded(facts: Facts, held: readonly Assignment[]): string | undefined {
+  const { standing, lostWrites } = facts.local
+  if (held.length === 0 || lostWrites === false || allAnswer(facts)) return undefined
+  if (standing === 'restored') return 'this database was restored, and stays closed while another may have later rows'
+  return held.some((assignment) => hasOnlySilentStandbys(facts, assignment))
+    ? 'this database has crashed, or was started from a snapshot of its disk, and stays closed until a standby shows that no rows are missing'
+    : undefined
+}
+
 /**
  * Decides the standing after a start of the server, by comparing this database's past with the positions of the other
  * databases' copies.
@@ -71,16 +120,12 @@ export function planBoot(facts: Facts): Planned[] {
       on: assignment,
       obstacle: whyClosed(assignment, furthestAhead(facts, assignment)),
     }))
-  if (held.some((assignment) => furthestAhead(facts, assignment)))
-    return [{ kind: 'set-standing', on: 'boot', standing: 'behind' }]
+  if (held.length > 0 && isBehind(facts, held)) return [{ kind: 'set-standing', on: 'boot', standing: 'behind' }]
   const states = [...peers.values()]
   if (held.length > 0 && states.includes(undefined)) return held.map((assignment) => ({ kind: 'wait', on: assignment }))
-  // Only a database that shows signs of a restore waits for every answer. A plain restart must not depend on another
-  // region.
-  if (held.length > 0 && local.standing === 'restored' && !allAnswer(facts)) {
-    const what = `this database was restored, and stays closed while another may have later rows. To open it as it is, ${ACCEPT}`
-    return held.map((assignment) => waitForPeers(facts, assignment, what))
-  }
+  const why = whyAnswerIsNeeded(facts, held)
+  if (why !== undefined)
+    return held.map((assignment) => waitForPeers(facts, assignment, `${why}. To open it as it is, ${ACCEPT}`))
   // A range that another region has taken is retired first. After resuming, new heartbeats would make its old rows seem
   // recent.
   const isEnding = minus(local.copies, held).some(({ state }) => state === 'leading')
@@ -88,16 +133,17 @@ export function planBoot(facts: Facts): Planned[] {
 }
 
 /**
- * Advances the sequences of a restored database past the ids in the other databases. No ownership begins or opens before
- * that. A database that does not answer is checked when it returns.
+ * After a restore or a lossy promotion, advances the sequences past the ids that the other databases know, and then past those
+ * that nobody has seen. No ownership begins or opens before that. A database that does not answer is checked when it returns.
  */
-export function planUsedIds({ local: { idsChecked }, peers }: Facts): Planned[] {
-  if (!idsChecked) return []
-  return [...peers].flatMap(([peer, state]): Planned[] => {
-    if (idsChecked.includes(peer) || typeof state === 'string') return []
-    const on = 'the sequences'
+export function planUsedIds({ local: { idsChecked, hasUnseenIds, standing }, peers }: Facts): Planned[] {
+  const checks = [...peers].flatMap(([peer, state]): Planned[] => {
+    if (!idsChecked || idsChecked.includes(peer) || typeof state === 'string') return []
+    const on = `the ids that ${peer} knows`
     return [state === undefined ? { kind: 'wait', on } : { kind: 'skip-used-ids', on, peer, peers: [...peers.keys()] }]
   })
+  const isDue = checks.length === 0 && hasUnseenIds === true && standing === 'resumed'
+  return isDue ? [{ kind: 'skip-unseen-ids', on: THE_SEQUENCES }] : checks
 }
 
 /** Explains to the operator why a range of a restored database takes no writes, and how to open it. */

@@ -288,8 +288,10 @@ export type Action =
   //
   // Records the result of the check for a restore that follows each start of the server.
   | { readonly kind: 'set-standing'; readonly standing: Standing }
-  /** Advances the sequences of a restored database past the ids that `peer` knows. `peers` are all other databases. */
+  /** Advances the sequences of a database that has lost commits past the ids that `peer` knows. `peers` are all other databases. */
   | { readonly kind: 'skip-used-ids'; readonly peer: NodeId; readonly peers: readonly NodeId[] }
+  /** Advances the sequences past the ids that lost commits may have used, and that no database knows. */
+  | { readonly kind: 'skip-unseen-ids' }
   /** Ends `force-open` for some shards. Each goes on under the lease of its assignments, or closes if it has none. */
   | { readonly kind: 'release-forced'; readonly released: ReadonlyMap<ShardId, readonly Assignment[]> }
   // Stop and resume the writes of all shards, as for a schema change.

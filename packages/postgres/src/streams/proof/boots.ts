@@ -3,8 +3,10 @@ import type { Database } from '../../db/connection.ts'
 import { ADAPT_TO_RESTORED_CATALOG } from '../../stored/catalog-references.ts'
 import { durably } from '../../stored/durably.ts'
 import { RETENTION_SLOT_SQL } from '../../stored/names.ts'
-import { BOOT_ID_SQL } from '../../stored/sql/proof-sql.ts'
+import { BOOT_ID_SQL, IS_UNJUDGED } from '../../stored/sql/proof-sql.ts'
 import type { Standing } from '../../stored/state.ts'
+import { lacksSighted, lostWritesSince } from './sighting.ts'
+import type { Sighting } from './sighting.ts'
 
 // Notices that a database may have been restored from a backup, before it accepts writes again. Otherwise an owner restored to
 // 11:00 would write on, although its standby in another region has commits up to 12:00.
@@ -12,8 +14,9 @@ import type { Standing } from '../../stored/state.ts'
 // A boot is one run of the PostgreSQL server, and has a row in `meridian.boot`. The agent, the process that manages the database,
 // calls `recordBoot` whenever it connects. A boot's standing is the state of the check for a restore:
 //
-// 1. It begins as `started` after what looks like a plain restart, or as `restored` if the replication slots are gone.
-// 2. The agent then asks the other databases, and sets `behind` if one has later writes, or else `resumed`.
+// 1. It begins as `started` after what looks like a plain restart, or as `restored` if the replication slots are gone, or
+//    the agent has seen a later state. `lost_writes` records what is proven about that start.
+// 2. The agent then asks the other databases, and sets `behind` if writes are lost, or else `resumed`.
 // 3. Only `resumed` permits writes. To rejoin is the operator's decision to put a restored database back into service.
 //
 // The promotion of a physical standby is no restore, and keeps the standing. A mark is a heartbeat row in `meridian.mark`, and
@@ -24,6 +27,7 @@ interface Signs {
   /** The id and the standing of the last recorded boot. */
   readonly id: string
   readonly standing: Standing
+  readonly lostWrites: boolean | null
   /** The time of the last heartbeat or write check of an agent that this database has. It counts as the end of that boot. */
   readonly lastMs: string
   /** An agent of 0.4.0, which records no boots, served this database a moment ago. */
@@ -38,8 +42,8 @@ interface Signs {
   readonly isPromoted: boolean
   /** The server is on a new timeline, and its configuration names a recovery target. */
   readonly hasRecovered: boolean
-  /** False in the schema of a release before 0.8.0, which a command may meet during an upgrade. */
-  readonly recordsPromotions: boolean
+  /** How far the timeline has advanced. Each promotion, and each recovery from an archive, adds at least 1. */
+  readonly newTimelines: number
 }
 
 const SYSTEM = '(select system_identifier::text from pg_control_system())'
@@ -55,7 +59,8 @@ const SYSTEM = '(select system_identifier::text from pg_control_system())'
  * - `isPromoted`: the timeline is new, and the last heartbeat is later than the start of this server, so it was a standby.
  */
 const SIGNS = `
-  select id, standing, last_ms as "lastMs", to_jsonb(boot) ? 'ended_by_promotion' as "recordsPromotions",
+  select id, standing, last_ms as "lastMs", to_jsonb(boot) -> 'lost_writes' as "lostWrites",
+    coalesce(('x' || meridian.timeline())::bit(32)::int - ('x' || timeline)::bit(32)::int, 0) as "newTimelines",
     id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
     exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${RETENTION_SLOT_SQL}) as "lostSlots",
     (system <> ${SYSTEM}) is true as "isOtherSystem",
@@ -94,50 +99,83 @@ export async function unrecordedRestore(db: Database): Promise<'recovery target'
 }
 
 /**
- * Makes the agent advance the sequences past the ids that other databases have from this one, which a restored database would
- * otherwise use again. `ids_checked` lists the databases for which that is done, so this empties the list.
+ * Makes the agent advance the sequences past the ids of lost commits, which the database would otherwise generate again.
+ * `ids_checked` lists the databases whose ids it has passed, so this empties the list. The loss begins at the end of the last
+ * boot that took writes.
  */
-const CHECK_IDS = `update meridian.restore set ids_checked = '{}'`
+const CHECK_IDS = `update meridian.restore set ids_checked = '{}', id_floors = null, ids_unseen_ms = least(ids_unseen_ms, meridian.now_ms(),
+  (select nullif(max(ended_ms), 0) from meridian.boot where standing = 'resumed'))`
+
+const WAS_SHUT_DOWN = 'select exists (select from meridian.uncrashed where xmin = xact)'
+const AWAIT_CRASH = 'delete from meridian.uncrashed; insert into meridian.uncrashed values (pg_current_xact_id()::xid)'
 
 /**
  * Records where the last boot ended, unless this start of the server has its row. Other databases compare that end with what they
  * have replicated from this one, to find the commits that it has lost. Call it before any mark is written, because a mark names
  * its boot, and the time of the last mark counts as the previous boot's end.
+ *
+ * @param sighting what the calling agent has last seen of this database
  */
-export function recordBoot(db: Database): Promise<void> {
+export function recordBoot(db: Database, sighting?: Sighting): Promise<void> {
   return durably(db, async () => {
     await db.query('lock table meridian.boot in exclusive mode')
     const [signs] = await rows<Signs>(db, SIGNS)
-    if (signs === undefined) return
-    // After a recovery or a promotion of the same system, the last replayed LSN is where the previous boot's commits end.
-    await db.query(
-      `update meridian.boot set ended_ms = $1, ended_lsn = case when $2 then pg_last_wal_replay_lsn() - '0/0' end
-       where ended_ms is null`,
-      [signs.lastMs, (signs.lostSlots || signs.isPromoted) && !signs.isOtherSystem],
-    )
-    if (signs.isPromoted && !signs.isOtherSystem && signs.recordsPromotions)
-      await db.query('update meridian.boot set ended_by_promotion = true where id = $1', [signs.id])
-    await db.query(`insert into meridian.boot values (${BOOT_ID_SQL}, $1, ${SYSTEM}, meridian.timeline())`, [
-      standingOf(signs),
-    ])
-    if (standingOf(signs) === 'restored') await db.query(CHECK_IDS)
-    // Some of Meridian's tables store OIDs and column numbers, which a dump does not preserve.
-    if (signs.hasNewOids || signs.isOtherSystem) await db.query(ADAPT_TO_RESTORED_CATALOG)
-    // After a dump or `pg_upgrade`, subscriptions may not know how far they were. Flag each as having skipped transactions (a
-    // hole), in `meridian.proof`. The `term` of a received mark is the id of its subscription.
-    if (signs.isOtherSystem) {
-      await db.query(`delete from meridian.proof;
-        insert into meridian.proof (id, has_hole) select term, true from meridian.mark where term <> ''`)
-    }
+    const lacks = await lacksSighted(db, sighting)
+    if (signs !== undefined) await beginBoot(db, signs, lacks === false, sighting?.hasRestarted === true)
+    if (lacks === true) await noteLostWrites(db)
+    await db.query(AWAIT_CRASH)
   })
+}
+
+/**
+ * A start has lost nothing if the server has the files of a clean shutdown, or has recovered in place up to all that the agent has
+ * seen. The files may be those of an earlier shutdown, but then the region has seen a later registration, and refuses them.
+ */
+async function beginBoot(db: Database, signs: Signs, hasAllSighted: boolean, hasRestarted: boolean): Promise<void> {
+  const { id, lastMs, lostSlots, isOtherSystem, hasNewOids, newTimelines } = signs
+  const isPromoted = signs.isPromoted && !isOtherSystem
+  const isInPlace = !lostSlots && !isOtherSystem && !hasNewOids && newTimelines === 0
+  const isWhole = (isInPlace && (id === '' || hasAllSighted)) || (await value(db, WAS_SHUT_DOWN)) === true
+  // After two promotions, a clean shutdown would be that of the server in between, which may have lost commits itself.
+  // A lease outlasts a quick restart, so only an agent that has watched the former primary can rule out later writes there.
+  const mayBeSwitchover = newTimelines === 1 && (!isPromoted || (hasAllSighted && !hasRestarted))
+  const doubt = isWhole || isInPlace ? null : mayBeSwitchover ? 'open' : 'final'
+  // After a recovery or a promotion of the same system, the last replayed LSN is where the previous boot's commits end.
+  await db.query(
+    `update meridian.boot set ended_ms = $1, ended_lsn = case when $2 then pg_last_wal_replay_lsn() - '0/0' end,
+       ended_by_promotion = nullif($3, false), doubt = $4 where ended_ms is null`,
+    [lastMs, (lostSlots || isPromoted) && !isOtherSystem, isPromoted, doubt],
+  )
+  await db.query(
+    `insert into meridian.boot (id, standing, lost_writes, system, timeline) values (${BOOT_ID_SQL}, $1, $2, ${SYSTEM}, meridian.timeline())`,
+    [standingOf(signs), lostWritesSince(signs, isWhole ? false : null)],
+  )
+  if (doubt !== null) await db.query(CHECK_IDS)
+  // Some of Meridian's tables store OIDs and column numbers, which a dump does not preserve.
+  if (hasNewOids || isOtherSystem) await db.query(ADAPT_TO_RESTORED_CATALOG)
+  // After a dump or `pg_upgrade`, subscriptions may not know how far they were. Flag each as having skipped transactions (a
+  // hole), in `meridian.proof`. The `term` of a received mark is the id of its subscription.
+  if (isOtherSystem) {
+    await db.query(`delete from meridian.proof;
+      insert into meridian.proof (id, has_hole) select term, true from meridian.mark where term <> ''`)
+  }
+}
+
+/** Records that the database has had a later state. Unless it was promoted, its ranges then need the operator's decision. */
+async function noteLostWrites(db: Database): Promise<void> {
+  await db.query(`update meridian.boot set doubt = 'final' where ${IS_UNJUDGED}`)
+  const { rowCount } = await db.query(`update meridian.boot
+    set lost_writes = true, standing = case standing when 'started' then 'restored' else standing end
+    where ended_ms is null and standing <> 'resumed'`)
+  if (rowCount) await db.query(CHECK_IDS)
 }
 
 /** Sets the standing of the present boot, unless it is `resumed`, which is final. */
 export async function setStanding(db: Database, standing: Standing): Promise<void> {
   const sql = `update meridian.boot set standing = $1 where ended_ms is null and standing <> 'resumed'`
   await durably(db, async () => {
+    if (standing === 'behind') await noteLostWrites(db)
     await db.query(sql, [standing])
-    if (standing === 'behind') await db.query(CHECK_IDS)
   })
 }
 
@@ -148,7 +186,10 @@ export async function setStanding(db: Database, standing: Standing): Promise<voi
  */
 export async function rejoin(db: Database, acceptsLoss: boolean): Promise<void> {
   await recordBoot(db)
-  await durably(db, () => db.query(`update meridian.boot set rejoins = true where ended_ms is null; ${CHECK_IDS}`))
+  await durably(db, async () => {
+    await db.query('update meridian.boot set rejoins = true where ended_ms is null')
+    await noteLostWrites(db)
+  })
   if (acceptsLoss) await setStanding(db, 'resumed')
 }
 

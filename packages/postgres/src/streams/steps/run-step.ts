@@ -4,6 +4,7 @@ import { closeShards, removeShards } from '../../stored/fence/fence.ts'
 import { releaseForced } from '../../stored/fence/forced.ts'
 import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
 import { streamsFor } from '../home/home-copy.ts'
+import { skipUnseenIds } from '../ids/skip-unseen-ids.ts'
 import { skipUsedIds } from '../ids/skip-used-ids.ts'
 import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
@@ -130,6 +131,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   // Records the result of the check for a restore from a backup.
   'set-standing': ({ db }, [{ standing }]) => setStanding(db, standing),
   // After a restore, advances the sequences past the ids that a peer already has.
+  'skip-unseen-ids': (context) => skipUnseenIds(context),
   'skip-used-ids': (context, [step]) => skipUsedIds(context, step),
   // Ends `force-open`, the operator's emergency command that permits writes without a lease. A shard goes on under the shortest
   // lease of its assignments (the control plane's orders to own it), or closes if it has none.
