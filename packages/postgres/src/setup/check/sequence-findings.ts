@@ -1,9 +1,10 @@
-import { value } from '../../db/connection.ts'
+import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { findInstallation } from '../../stored/installation.ts'
+import type { Installation } from '../../stored/installation.ts'
 import { absolute, blockSizeOf, interleaveSql, valuesLeft } from '../../stored/sequence-layout.ts'
 import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
 import { isSame } from '../catalog.ts'
@@ -39,6 +40,9 @@ const FAULTS: Readonly<Record<Exclude<SequenceFault, 'increment'>, string>> = {
 /** Version 0.6.0 refused these faults in a column's sequence. No other finding may stop an upgrade. */
 const REFUSED_IN_UPGRADES: readonly SequenceFault[] = ['increment', 'offset', 'behind-rows']
 
+const MAY_READ_TAKEOVERS = `select has_table_privilege('meridian.taken', 'select') and has_table_privilege('meridian.agent', 'select')`
+const TAKEOVERS = 'select node, ceil(max(opened_ms - mark_ms)) as ms from meridian.taken group by 1'
+
 /** One database under check, with its replicated tables. */
 export interface WithTables {
   readonly db: Database
@@ -68,7 +72,7 @@ export async function addSequenceFindings(
   onProgress: OnProgress,
 ): Promise<void> {
   const databases = inspected.filter(({ copied }) => copied.length > 0)
-  const installations = []
+  const installations: (Installation | undefined)[] = []
   for (const { db } of databases) installations.push(await findInstallation(db))
   const isUpgrade = installations.some((each) => each?.isOutdated)
   // Earlier releases have installed shared tables without these rules, and `install` must go on working there.
@@ -78,6 +82,7 @@ export async function addSequenceFindings(
     const isTolerated = uses.length === 0 ? isUpgrade : uses.every(({ table }) => isAccepted(table))
     findings.push(isTolerated || (isUpgrade && isNewRule) ? asWarning(found) : found)
   }
+  const lostMs = await lostByFormerDatabases(databases.filter((_, at) => installations[at]?.isOutdated === false))
   const candidates: Candidate[] = []
   for (const database of databases) candidates.push(...(await findCandidates(database, file, isAccepted)))
 
@@ -88,7 +93,7 @@ export async function addSequenceFindings(
     for (const each of unreadable) report(each, await rightsFinding(each))
     if (unreadable.length > 0) continue
     const instances = await readInstances(same, onProgress)
-    const changes = planSequence(instances)
+    const changes = planSequence(instances, lostMs)
     for (const own of instances) {
       const change = changes.get(own)
       if (change !== undefined)
@@ -102,6 +107,18 @@ export async function addSequenceFindings(
       own.findings.push(warning('sequence-alone', formatTable(own.sequence), message))
     }
   }
+}
+
+/** The longest time whose commits a takeover has lost, if they were those of a database that is no longer among these. */
+async function lostByFormerDatabases(installed: readonly Inspected[]): Promise<bigint | undefined> {
+  const [nodes, takeovers] = [new Set<string | undefined>(), [] as { node: string; ms: number }[]]
+  for (const { db } of installed) {
+    if ((await value(db, MAY_READ_TAKEOVERS)) !== true) continue
+    nodes.add(await value<string>(db, 'select node from meridian.agent'))
+    takeovers.push(...(await rows<(typeof takeovers)[number]>(db, TAKEOVERS)))
+  }
+  const times = takeovers.filter(({ node }) => !nodes.has(node)).map(({ ms }) => ms)
+  return times.length === 0 ? undefined : BigInt(Math.max(...times))
 }
 
 const includes = (list: readonly QualifiedName[], name: QualifiedName): boolean =>

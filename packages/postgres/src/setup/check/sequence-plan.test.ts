@@ -35,3 +35,8 @@ it.each<[string, SequenceInstance[], string[]]>([
     .map((each) => (each ? `${each.fault}: ${each.wanted?.next} of ${each.wanted?.step} after ${each.floor}` : ''))
   expect(texts).toEqual(expected)
 })
+
+it('starts a new database beyond the ids that a former one may have generated before a takeover', () => {
+  const joining = at(1n, 1n, { installed: false })
+  expect(planSequence([at(16n, 112n), joining], 60_000n).get(joining)?.floor).toBe(112n + 6_000_000n * 16n)
+})

@@ -8,6 +8,7 @@
 import {
   blockSizeOf,
   directionOf,
+  endOfUnseen,
   furthest,
   interleavedStep,
   isInterleavedStep,
@@ -50,8 +51,12 @@ export const furthestValue = (all: readonly SequenceInstance[], step: bigint): b
     all.flatMap(({ state, storedIds }) => [state.last, ...storedIds]),
   )
 
-/** The instances that must change. The others keep their offsets. */
-export function planSequence<T extends SequenceInstance>(all: readonly T[]): Map<T, SequenceChange> {
+/**
+ * The instances that must change. The others keep their offsets.
+ *
+ * @param lostMs for how long a database that is gone may have generated ids that no other has. A new one may get its offset
+ */
+export function planSequence<T extends SequenceInstance>(all: readonly T[], lostMs?: bigint): Map<T, SequenceChange> {
   const taken: Progression[] = []
   const faults = new Map<T, SequenceFault>()
   for (const own of all) {
@@ -72,7 +77,13 @@ export function planSequence<T extends SequenceInstance>(all: readonly T[]): Map
       .map((next) => ({ step, next }))
       .find((candidate) => !taken.some((each) => overlaps(each, candidate)))
     if (wanted !== undefined) taken.push(wanted)
-    changes.set(own, { fault, wanted, floor: floorOf(own, all) })
+    const [floor, { min, max, cycles }] = [floorOf(own, all), own.state]
+    const mayRepeatLost = lostMs !== undefined && !own.installed && !cycles
+    changes.set(own, {
+      fault,
+      wanted,
+      floor: mayRepeatLost ? endOfUnseen(floor, step, step < 0n ? min : max, lostMs) : floor,
+    })
   }
   return changes
 }
