@@ -71,9 +71,12 @@ it('goes on without a reader whose stream is cut, but only when that may read no
   ).connect()
   const find = (id: number) => reader.query(`select from people where id = ${id}`)
   await find(1)
+  // With the default limits, the wait outlasts a single exchange with the database.
+  const { connect } = await proxyOf(stack, regions, 'us', us.database.name, undefined, undefined, { limits: {} })
+  const [writer, id] = [await connect(), 55]
   regions.cutStreams('ap', true)
   onTestFinished(() => regions.cutStreams('ap', false))
-  const id = await regions.signUp()
+  await writer.query(`insert into people values (${id})`)
   expect([await regions.mayRead(ap), await hasPerson(ap, id)]).toEqual([false, false])
   expect(await regions.awaitedBy(us)).toEqual(['eu-pg'])
   await expect(find(id)).rejects.toMatchObject({ code: '57P03' })

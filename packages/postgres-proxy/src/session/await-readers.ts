@@ -22,6 +22,7 @@ import { errorResponse } from '../wire/messages.ts'
 import { SqlError, SQLSTATE, unlessRefused } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'
 import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
+import { readersStep } from './readers-step.ts'
 import { stateQuestion } from './session-state.ts'
 
 /** Notes the present LSN, and sends a row that makes each reader confirm its position at once. It must commit before the wait. */
@@ -130,7 +131,7 @@ export async function awaitEverywhere(session: SessionContext, more: readonly Bu
   const { server } = session
   const ask = async (question: GlobalRowsQuestion): Promise<boolean | undefined> => {
     const messages = question.transactions.flatMap((queries) => [...beginOwn(server), ...queries, COMMIT])
-    const rows = await session.step((signal) =>
+    const rows = await readersStep(session, (signal) =>
       askOwn(server, signal, () => server.ask([...messages, ...more], signal)),
     )
     if (more.length > 0) session.upstream.noteState(rows)

@@ -24,6 +24,7 @@ import type { GlobalRowsQuestion } from './await-readers.ts'
 import { BlockTracker } from './block-tracker.ts'
 import type { SessionContext } from './context.ts'
 import { timeoutsOf } from './own-queries.ts'
+import { readersStep } from './readers-step.ts'
 import { stateQuestionWithoutBlock } from './session-state.ts'
 
 /** Asks for a receipt with `transaction_timeout` switched off. Unlike the other timeouts, that one would end the session. */
@@ -133,7 +134,7 @@ export class EarlyReceipt {
   async takeGlobal(): Promise<{ question: GlobalRowsQuestion; rows: Row[] } | undefined> {
     const [session, question, results] = [this.#session, this.#global, this.#results]
     if (question === undefined || results === undefined) return undefined
-    await session.step((signal) => session.server.awaitBackground(signal))
+    await readersStep(session, (signal) => session.server.awaitBackground(signal))
     const answers = await Promise.all(results.slice(0, question.transactions.length))
     return answers.every((rows) => rows !== undefined) ? { question, rows: answers.flat() } : undefined
   }

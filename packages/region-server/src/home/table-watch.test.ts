@@ -4,7 +4,7 @@ import { findingsOf, globalRowsState } from './table-watch.ts'
 
 test.each([
   ['following', ['eu', 'ap'], ['users'], []],
-  ['copying', ['eu', 'ap'], ['users'], [/in eu may read old global rows: its copy is copying/]],
+  ['copying', ['eu', 'ap'], ['users'], [/in eu may be unable to read global rows: its copy is copying/]],
   ['copying', ['eu', 'ap'], [], []],
   ['following', ['ap'], ['users'], [/are in eu without its global rows/]],
 ])('copies of the home that are %s in %j, with the global tables %j', (state, standbys, global, wanted) => {

@@ -124,7 +124,7 @@ export function findingsOf(ranges: readonly RangeDescriptor[], told: Told, state
     .filter((region) => stateOf(first, region) !== 'following' && ranges.some(({ owner }) => owner === region))
     .map(
       (region) =>
-        `tenants of ${keyspace} in ${region} may read old global rows: its copy is ${stateOf(first, region)}. See: meridian home show ${keyspace}`,
+        `tenants of ${keyspace} in ${region} may be unable to read global rows: its copy is ${stateOf(first, region)}. See: meridian home show ${keyspace}`,
     )
   if (lacking.length > 0)
     texts.push(`tenants of ${keyspace} are in ${lacking.join(', ')} without its global rows. ${copyRemedy(first)}`)
