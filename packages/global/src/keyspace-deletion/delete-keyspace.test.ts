@@ -1,7 +1,6 @@
 import { MemoryCluster } from '@meridian/store/memory'
 import {
   DELETED_PREFIX,
-  EMPTY_KEY,
   encodeSettings,
   followedKey,
   GlobalMap,

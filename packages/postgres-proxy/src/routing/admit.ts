@@ -107,10 +107,9 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const portal = client.reader.type === CLIENT.bind ? currentPortal(session) : undefined
   const guardedQuery = checksRows ? prepareForOtherTenants(router, subject, facts, outcome) : undefined
   const admission = carryOut(router, pending, subject, facts, outcome)
-  // `advisory-lock`: the statement goes to the session's second connection, which holds its locks at the home.
-  const isNotRunHere = outcome.reason === 'advisory-lock' || outcome.reason === 'transaction-has-failed'
   // A statement that only takes advisory locks, and does not run in this database, must not tie the transaction to it.
-  const seen = facts.statement.lock !== undefined && isNotRunHere ? catalog.analyze(HARMLESS, server) : analyzed
+  const seen =
+    facts.statement.lock !== undefined && isNotRunHere(outcome) ? catalog.analyze(HARMLESS, server) : analyzed
   const ownedSql = outcome.takesOwnedRows === true ? subject.ownedSql : undefined
   return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery, ownedSql }
 }
@@ -241,3 +240,6 @@ function awaitPoll({ destinations, server, upstream }: RoutedSession, sinceMs: n
   const { copy } = destinations.watch(server.address, upstream.options.login)
   return { kind: 'wait', until: (signal) => copy.next('reader', sinceMs, COPY_EVERY_MS, signal) }
 }
+
+/** `advisory-lock`: the statement goes to the session's second connection, which holds its locks at the home. */
+const isNotRunHere = ({ reason }: Route): boolean => reason === 'advisory-lock' || reason === 'transaction-has-failed'

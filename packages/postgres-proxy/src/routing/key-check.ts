@@ -95,14 +95,7 @@ export class KeyCheck {
     // Without a look at the rows, only the replay can tell.
     if (found === undefined && !mayTry) return STANDS
 
-    const tenant = key.kind === 'global' ? null : found?.tenant
-    const owner =
-      tenant === undefined
-        ? undefined
-        : destinations.find(tenant === null ? destinations.homeKey : destinations.keyOf(tenant))
-    const sources =
-      typeof owner === 'object' ? [owner.clientAddress] : destinations.owners.map(({ address }) => address)
-    const others = sources.filter((address) => address !== server.address)
+    const others = otherOwners(session, key.kind === 'global' ? null : found?.tenant)
     if (others.length === 0) return STANDS
     if (!(await catchUp(session, others, sinceMs)))
       return { isReplayed: false, error: refusalError(refusal('key-is-unconfirmed', { constraint })) }
@@ -116,6 +109,16 @@ export class KeyCheck {
     if (this.#last?.insertsOneRow !== true || writes.size === WRITES_MAX) return true
     return writes.values().some(({ shape, isOpaque }) => isOpaque || shape.toLowerCase().includes(table.toLowerCase()))
   }
+}
+
+/** The other databases that may own a row. @param tenant null for a global row, and undefined if it is not known */
+function otherOwners({ destinations, server }: RoutedSession, tenant: string | null | undefined): string[] {
+  const owner =
+    tenant === undefined
+      ? undefined
+      : destinations.find(tenant === null ? destinations.homeKey : destinations.keyOf(tenant))
+  const sources = typeof owner === 'object' ? [owner.clientAddress] : destinations.owners.map(({ address }) => address)
+  return sources.filter((address) => address !== server.address)
 }
 
 /** Waits until the session's database has the commits that these owners had at `sinceMs`. Returns false if that takes too long. */

@@ -49,7 +49,7 @@ import { routeWorker } from './workers.ts'
  * `regional` is set if it is tied to its database, as by NOTIFY, and `unproven` if it runs code that the analyzer cannot follow.
  */
 export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
-  const { reach, writes, locks, regional, unproven } = analysis
+  const { reach, locks, regional, unproven } = analysis
   const needsSettings = reach !== 'none' || unproven !== undefined || mayNeedHome(analysis, facts)
   const unknown: Situation = { analysis, facts, owner: 'unknown' }
   if (!needsSettings && locks.size === 0 && regional === undefined)
@@ -64,10 +64,7 @@ export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   // First try without knowing the owner. A copy that has all commits that the session must see answers a plain read whoever owns
   // the rows, which saves the look-ups.
   // Only the answer `run` is kept. Any other may change once the owner is known, so `routeFound` decides again.
-  const onlyReads = !writes.has('tenant') && unproven === undefined && analysis.needsLatest !== true
-  const mayRunOnCopy =
-    onlyReads && (facts.database.hasLatest || !readsExactly(facts) || reach === 'none' || facts.session.keepsToOwned)
-  const forAnyOwner = mayRunOnCopy ? routeByOwner(unknown) : undefined
+  const forAnyOwner = mayRunOnCopy(analysis, facts) ? routeByOwner(unknown) : undefined
   if (forAnyOwner?.kind === 'run') return mayLeaveOut(unknown) ? leftOutUnlessStale(unknown, forAnyOwner) : forAnyOwner
 
   const found = findOwner(unknown)
@@ -183,10 +180,7 @@ function probeExtent(at: Situation, outcome: Route): ProbeExtent | undefined {
   if (outcome.kind === 'wait') {
     // The copy is still late after a fresh poll, and does not follow all owners, so waiting is unlikely to end soon.
     const isOutage = copyFor(at) === 'late' && database.hasPolled && !database.isFollowing()
-    // Local probes cost less than the round trip of the barrier. A block that keeps its snapshot passes that in any case.
-    const awaitsBarrier =
-      outcome.reason === 'copy' && readsExactly(at.facts) && !(session.keepsSnapshot && at.facts.statement.isInBlock())
-    if (!isOutage) return awaitsBarrier && !writesOrLocksItself(at) ? 'local' : undefined
+    if (!isOutage) return probesBeforeBarrier(at, outcome) ? 'local' : undefined
     // A probe that is unlikely to help must not take the transaction's snapshot before the copy has caught up.
     if (session.keepsSnapshot && !isLocal) return undefined
   } else if (outcome.kind !== 'refuse' && !isForwarding(outcome)) return undefined
@@ -271,4 +265,17 @@ function leftOutUnlessStale(unknown: Situation, outcome: Route): Route {
   if ('kind' in found) return found
   if (found.owner === 'unasked') return { kind: 'ask', reason: 'keys', part: unknown.analysis }
   return { ...outcome, mayLeaveOut: found.owner !== 'elsewhere' }
+}
+
+/** Whether a statement only reads, and a copy needs no barrier to answer it. */
+function mayRunOnCopy({ writes, unproven, needsLatest, reach }: StatementAnalysis, facts: Facts): boolean {
+  if (writes.has('tenant') || unproven !== undefined || needsLatest === true) return false
+  return facts.database.hasLatest || !readsExactly(facts) || reach === 'none' || facts.session.keepsToOwned
+}
+
+/** Local probes cost less than the round trip of the barrier. A block that keeps its snapshot passes that in any case. */
+function probesBeforeBarrier(at: Situation, { reason }: Route): boolean {
+  const { session, statement } = at.facts
+  if (reason !== 'copy' || !readsExactly(at.facts)) return false
+  return !(session.keepsSnapshot && statement.isInBlock()) && !writesOrLocksItself(at)
 }

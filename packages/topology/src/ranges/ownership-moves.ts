@@ -199,7 +199,11 @@ export function setPolicy(map: RangeMap, command: SetPolicyCommand, context: Own
   touched.forEach(checkNoTransfer)
   const puts = touched
     .filter(differs)
-    .map(({ maxLagMs: _, anyLag: __, ...range }) => ({ ...range, ...policy, ...decided(context, range.generation) }))
+    .map(({ maxLagMs: _maxLagMs, anyLag: _anyLag, ...range }) => ({
+      ...range,
+      ...policy,
+      ...decided(context, range.generation),
+    }))
   return { ok: true, puts, removes: [], touched, nextRangeId: context.nextRangeId }
 }
 

@@ -208,7 +208,7 @@ export class CopyWatch {
   #expected: readonly Receipt[] = []
   /** When the last receipt came. */
   #expectedAtMs = -Infinity
-  #quickPoll: NodeJS.Timeout | undefined
+  #isQuickPollDue = false
   /** The database is known to have the polling function. */
   #isInstalled = false
   /** How many statements `countUnchecked` has counted since the last poll. */
@@ -354,8 +354,10 @@ export class CopyWatch {
   /** Polls again without the usual pause, if a poll has just missed a receipt for which a statement waits. */
   #pollSoon(): void {
     if (this.#listeners.size === 0 || systemClock.nowMs() - this.#expectedAtMs > COPY_EVERY_MS) return
-    this.#quickPoll ??= setTimeout(() => {
-      this.#quickPoll = undefined
+    if (this.#isQuickPollDue) return
+    this.#isQuickPollDue = true
+    setTimeout(() => {
+      this.#isQuickPollDue = false
       if (this.#isInstalled) this.#poll(false)
     }, FIRST_POLLS_EVERY_MS).unref()
   }
