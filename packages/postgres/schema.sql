@@ -5349,7 +5349,9 @@ CREATE TABLE meridian.boot (
     ended_ms bigint,
     ended_lsn numeric,
     ended_by_promotion boolean,
-    ended_cleanly boolean
+    ended_cleanly boolean,
+    doubt text,
+    lost_writes boolean
 );
 
 CREATE TABLE meridian.burial (
@@ -6276,6 +6278,8 @@ CREATE TABLE meridian.restore (
     single boolean DEFAULT true NOT NULL,
     ids_checked text[],
     prepared_in text,
+    ids_unseen_ms bigint,
+    id_floors jsonb,
     CONSTRAINT restore_single_check CHECK (single)
 );
 
@@ -6464,6 +6468,10 @@ CREATE UNLOGGED SEQUENCE meridian.unconfirmed_lsn
     MINVALUE 0
     NO MAXVALUE
     CACHE 1;
+
+CREATE UNLOGGED TABLE meridian.uncrashed (
+    xact xid NOT NULL
+);
 
 CREATE TABLE meridian.unrecorded (
     completed integer NOT NULL
@@ -7053,6 +7061,10 @@ ALTER TABLE meridian.tentative_image ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.tombstone FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.tombstone ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.uncrashed FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.uncrashed ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.unrecorded FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
