@@ -149,6 +149,7 @@ it('finds the tenant through a global row, also one that the transaction has wri
 
 it('gives no result if a global row has come to name a restricted tenant since it was looked up', async () => {
   const [app, admin] = [await connect(), await regions.us.database.session('postgres')]
+  await admin.query(`set application_name = 'meridian test'`)
   await app.query('begin')
   // The statement waits for this lock before it takes its snapshot. The look-up of the person does not.
   await admin.query('begin; lock public.members')

@@ -8,7 +8,7 @@
 import { systemClock } from '@meridian/loop'
 import { refusal } from '@meridian/postgres/routing'
 import type { StatementAnalysis } from '@meridian/postgres/statements'
-import { fieldsOf } from '../session/fence-messages.ts'
+import { fieldsOf } from '../wire/message-reader.ts'
 import { SERVER } from '../wire/messages.ts'
 import { refusalError } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'

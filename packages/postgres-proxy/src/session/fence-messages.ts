@@ -3,12 +3,10 @@
 // only one region may write) into the table field. The session uses them to send the transaction to the right database.
 
 import { undisguised } from '@meridian/postgres'
+import { fieldsOf, wholeReport } from '../wire/message-reader.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
-import { errorFields, Fields, message, SERVER } from '../wire/messages.ts'
+import { Fields, message, SERVER } from '../wire/messages.ts'
 import { SQLSTATE } from '../wire/sql-error.ts'
-
-/** No error or notice of the fence is longer, bytes. */
-const BYTES_MAX = 64 * 1024
 
 export interface Refusal {
   /** The tenant of the refused row, if the transaction has written no other tenant. */
@@ -18,12 +16,6 @@ export interface Refusal {
   readonly isGlobal: boolean
   /** Set if the transaction has written only global rows so far: see `MIXED.replayValueSql`. */
   readonly replayValue: string | undefined
-}
-
-/** Parses the database's current message, an error or a notice. */
-export const fieldsOf = (reader: MessageReader): ReturnType<typeof errorFields> | undefined => {
-  const whole = reader.size <= BYTES_MAX ? reader.peek(reader.size) : undefined
-  return whole && errorFields(whole)
 }
 
 /** Parses the database's current message, an ErrorResponse. Returns undefined unless it is a 40001 of the fence. */
@@ -43,7 +35,7 @@ export function fenceRefusal(reader: MessageReader): Refusal | undefined {
  * one to get past the application's exception handlers.
  */
 export function restoreRefusal(reader: MessageReader): void {
-  const whole = reader.size <= BYTES_MAX ? reader.peek(reader.size) : undefined
+  const whole = wholeReport(reader)
   if (whole === undefined) return
   // The fields stay bytes, because they are in the client's encoding.
   const [parsed, fields] = [new Fields(whole), new Map<string, string>()]

@@ -4,7 +4,7 @@ import type { MessageReader } from '../wire/message-reader.ts'
 import { SERVER } from '../wire/messages.ts'
 import { SQLSTATE } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'
-import { fieldsOf } from './fence-messages.ts'
+import { fieldsOf } from '../wire/message-reader.ts'
 
 /** What a database sends at the commit of global rows outside the home. See `mixed-commit.ts`. */
 export interface MixedRequest {

@@ -40,6 +40,7 @@ function startSession(random: Random) {
     catalog: new SharedCatalog(new SeenStatements()),
     keyOf: (tenant) => tenant,
     reading: { address: 'away' },
+    holdsAt() {},
     copyAt: () => ({ view: { isOn: false } }),
     find: (key) => ({ clientAddress: placeOf(key), leader: 'agent' }),
   }

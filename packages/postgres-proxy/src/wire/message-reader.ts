@@ -1,9 +1,11 @@
-import { HEADER_BYTES } from './messages.ts'
+import { errorFields, HEADER_BYTES } from './messages.ts'
 import type { Outbox } from './outbox.ts'
 import { SqlError, SQLSTATE, violation } from './sql-error.ts'
 
 /** PostgreSQL makes and takes no longer message. */
 const LENGTH_MAX = 2 ** 30
+/** No error or notice that the proxy acts on is longer, bytes. */
+const REPORT_BYTES_MAX = 64 * 1024
 const NOTHING: Buffer = Buffer.alloc(0)
 
 /**
@@ -148,4 +150,14 @@ export class MessageReader {
     this.#at = 0
     this.#end = end
   }
+}
+
+/** Returns the current message, an error or a notice, unless it is too long to matter. */
+export const wholeReport = (reader: MessageReader): Buffer | undefined =>
+  reader.size <= REPORT_BYTES_MAX ? reader.peek(reader.size) : undefined
+
+/** Parses the current message, an error or a notice. */
+export function fieldsOf(reader: MessageReader): ReturnType<typeof errorFields> | undefined {
+  const whole = wholeReport(reader)
+  return whole && errorFields(whole)
 }
