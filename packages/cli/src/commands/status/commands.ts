@@ -61,6 +61,7 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
       databases: problems?.filter(({ kind }) => kind in DATABASE_PROBLEMS),
       strangers: textsOf('peer-unknown'),
       forced: textsOf('forced-open'),
+      waiting: problems?.filter(({ kind }) => kind === 'failover-needed'),
       stops: problems?.filter(({ kind }) => kind === 'planned-stop'),
     }
     const [wallMs, { layout }] = [context.now().getTime(), terminal]

@@ -31,6 +31,7 @@ it.each([
     'A machine is joining: the etcd member at https://w:1 has not started yet. If this lasts, run "meridian join" there again.',
   ],
   [told({ membersDown: undefined }), 'Not known: a server has answered only in part.'],
+  [{ waiting: [{ region: 'us' }] }, 'Needs attention: ranges of us wait for a failover.'],
   [{ halts: ['shop'] }, 'Needs attention: a rollout has halted.'],
   [{ lockedOut: ['shop in us'] }, 'Needs attention: a database has no connection left for its agent.'],
   [

@@ -29,13 +29,14 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   const unsupervised = answers.filter(({ status }) =>
     status.resilience?.singlePoints.some(({ kind }) => kind === 'supervisor'),
   )
-  const { databases = [] } = world
+  const { databases = [], waiting = [] } = world
   const regionsWith = (wanted: string): { region: string }[] =>
     [...new Set(databases.flatMap(({ kind, region = '' }) => (kind === wanted ? region : [])))].map((region) => ({
       region,
     }))
   const unexplained = impaired.filter(({ region }) => !databases.some((problem) => problem.region === region))
   const problems = [
+    waiting.length > 0 && `ranges of ${waiting.map(({ region }) => region).join(', ')} wait for a failover`,
     ...Object.entries(DATABASE_PROBLEMS).map(([kind, what]) => named(what, regionsWith(kind))),
     forced.length > 0 && 'a database is forced open',
     lockedOut.length > 0 && 'a database has no connection left for its agent',

@@ -53,6 +53,8 @@ export interface WorldStatus {
   readonly strangers?: readonly string[] | undefined
   /** One text for each database that is forced open. */
   readonly forced?: readonly string[] | undefined
+  /** The lost regions whose ranges wait for a failover by hand. */
+  readonly waiting?: readonly Pick<Problem, 'region' | 'text'>[] | undefined
   /** Planned stops, as any region knows them. */
   readonly stops?: readonly Pick<Problem, 'region' | 'text'>[] | undefined
 }
@@ -67,6 +69,7 @@ export function statusJson(world: WorldStatus) {
     lockedOut = [],
     strangers,
     forced,
+    waiting,
     stops,
     databases = [],
   } = world
@@ -84,6 +87,7 @@ export function statusJson(world: WorldStatus) {
     ...(refused.length > 0 && { refusedStatements: refused }),
     ...(strangers && { unknownPeers: strangers }),
     ...(forced && { forcedOpen: forced }),
+    ...(waiting && { failoversNeeded: waiting.map(({ region, text }) => ({ region, text })) }),
     ...(stops && { plannedStops: stops.map(({ region, text }) => ({ region, text })) }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
@@ -166,6 +170,7 @@ export function statusLines(
     lockedOut = [],
     strangers = [],
     forced = [],
+    waiting = [],
     stops = [],
   }: WorldStatus,
   wallMs: number,
@@ -195,6 +200,7 @@ export function statusLines(
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
   for (const [title, texts] of Object.entries({
+    'failover needed': waiting.map(({ region, text }) => `${region}: ${text}`),
     'forced open': forced,
     'away after a takeover or evacuation': answers.flatMap(awayTexts),
     connections: lockedOut,
