@@ -138,6 +138,8 @@ it("lets a global row refer to a restricted tenant's row, from any region", asyn
 
 it('does not call the parent of a child missing if only another region has it', async () => {
   const [us, direct] = [await inUs(), await regions.us.database.session()]
+  // An item without a cart is a global row, which other direct sessions may not write.
+  await direct.query(`set application_name = 'meridian test'`)
   await regions.eu.sql('insert into carts values (61, 61)')
   await direct.query('insert into carts values (60, 60); insert into items values (1, 60), (2, null)')
   await direct.query('insert into coupons values (1, 60)')

@@ -63,7 +63,8 @@ describe('a session without a tenant', () => {
     await db.query(`begin; set local session_replication_role = replica;
       insert into meridian.shard (id, start_key, end_key)
       select '9.9', end_key, (select start_key from meridian.shard where start_key > s.start_key order by 1 limit 1)
-      from meridian.shard s where start_key = '' on conflict do nothing`)
+      from meridian.shard s where end_key not in (select start_key from meridian.shard)
+      order by start_key limit 1 on conflict do nothing`)
     const { rows } = await db.query(
       `select meridian.coverage() -> 'isAllOwned' as all, meridian.watch_copy(false, 0) ->> 'state' as state`,
     )
