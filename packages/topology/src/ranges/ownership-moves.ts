@@ -197,13 +197,11 @@ export function setPolicy(map: RangeMap, command: SetPolicyCommand, context: Own
     starts?.map((each) => startingAt(map, keyspace, each)) ??
     map.list(keyspace).filter(differs).slice(0, OWNERSHIP_BATCH_MAX)
   touched.forEach(checkNoTransfer)
-  const puts = touched
-    .filter(differs)
-    .map(({ maxLagMs: _maxLagMs, anyLag: _anyLag, ...range }) => ({
-      ...range,
-      ...policy,
-      ...decided(context, range.generation),
-    }))
+  const puts = touched.filter(differs).map(({ maxLagMs: _maxLagMs, anyLag: _anyLag, ...range }) => ({
+    ...range,
+    ...policy,
+    ...decided(context, range.generation),
+  }))
   return { ok: true, puts, removes: [], touched, nextRangeId: context.nextRangeId }
 }
 
