@@ -37,6 +37,8 @@ export async function startWithHome(servers: readonly PostgresServer[], keyType:
     commit: (site: Site, sql: string) =>
       until(`${site.name} commits ${sql}`, async () => {
         const app = await site.connectApp()
+        // No proxy runs here, and other direct sessions may not write global rows.
+        await app.query(`set application_name = 'meridian test'`)
         return app.query(sql).finally(() => app.end())
       }),
   }
