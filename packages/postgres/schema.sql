@@ -794,7 +794,8 @@ begin
     is_exact := found and not is_named and not exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms());
     own := case when copy #>> '{position,node}' = self then copy -> 'position' else copy -> 'history' -> self end;
     if is_named then
-      nodes := array[node];
+      -- A database that copies nothing from this one cannot be behind.
+      nodes := array(select distinct reader from meridian.filter where reader = await_readers.node);
     elsif is_exact and list.ownership = concat(own ->> 'term', ' ', meridian.timeline()) then
       nodes := list.awaited;
     else
