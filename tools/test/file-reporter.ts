@@ -1,5 +1,5 @@
 import { relative } from 'node:path'
-import type { Reporter, TestModule, Vitest } from 'vitest/node'
+import type { Reporter, TestCase, TestModule, Vitest } from 'vitest/node'
 
 import { recordResult, RESULTS_VARIABLE } from './results.ts'
 import { isLeftOut } from './vitest-report.ts'
@@ -16,6 +16,12 @@ export default class FileReporter implements Reporter {
 
   onInit(vitest: Vitest): void {
     this.#vitest = vitest
+  }
+
+  /** Vitest prints the causes only when the stage ends, which can be half an hour later. */
+  onTestCaseResult(test: TestCase): void {
+    for (const { message } of test.result().errors ?? [])
+      process.stdout.write(`failed: ${fileOf(test.module)} > ${test.fullName}\n${message}\n`)
   }
 
   onTestModuleEnd(module: TestModule): void {
