@@ -7,7 +7,7 @@ import { runSeed } from './run-seed.ts'
 
 const NODES = ['us-east-n1', 'eu-west-n2']
 /** The short pause gives each node lease reads before the fault. */
-const CALM = { regions: 2, serversPerRegion: 2, operatorPauseMs: 3_600_000, moratorium: false, pauseMs: 120 }
+const CALM = { regions: 2, serversPerRegion: 2, operatorPauseMs: 3_600_000, moratorium: false, pauseMs: 60 }
 
 /** How long after the fault each node was declared dead, ms. */
 async function declaredAfterMs(kind: FaultKind, leaseReads: readonly [number, number]): Promise<number[]> {
@@ -18,6 +18,10 @@ async function declaredAfterMs(kind: FaultKind, leaseReads: readonly [number, nu
   return NODES.map((node) => {
     const struck = eventsOf(run.history, 'fault.on').find(({ target }) => target === `node:${node}`)
     const taken = eventsOf(run.history, 'take.commit').find(({ what }) => what === `node:${node}`)
+    const hasLeaseRead = eventsOf(run.history, 'node.serve').some(
+      (each) => each.node === node && each.mode === 'read-lease' && each.t < (struck?.t ?? 0),
+    )
+    expect(hasLeaseRead, `${node} has served a lease read`).toBe(leaseReads[1] > 0)
     return ((taken?.t ?? Infinity) - (struck?.t ?? 0)) / NS_PER_MS
   })
 }
