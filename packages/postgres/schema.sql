@@ -581,7 +581,7 @@ begin
   if true and current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
   if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
-  if held <> '' then perform meridian.check_gates(); end if;
+  perform meridian.check_gates();
   return null;
 end $$;
 
@@ -628,7 +628,7 @@ begin
   if current_setting('meridian.globals', true) <> '' and current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
   if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
-  if held <> '' then perform meridian.check_gates(); end if;
+  perform meridian.check_gates();
   return null;
 end $$;
 
@@ -1250,7 +1250,19 @@ declare
   its_lease integer;
   until_ms bigint;
 begin
-  foreach entry in array string_to_array(ltrim(current_setting('meridian.gates')), ' ') loop
+  if current_setting('meridian.gates', true) = '' then 
+    select min(coalesce(case when classid = 1296388671 then meridian.lease_end(0)
+        when s.state <> 'closed' and (s.xmax = '0' or not current_setting('transaction_isolation') in ('repeatable read', 'serializable')) then meridian.lease_end(s.lease) end, -1))
+      into until_ms from pg_locks left join meridian.shard s on s.opening = objid::bigint
+      where pid = pg_backend_pid() and locktype = 'advisory' and objsubid = 2 and granted and mode = 'ShareLock'
+  and database = (select oid from pg_database where datname = current_database())
+        and (classid in (1296388672, 1296388671) or classid::bigint - 1297088512 between 0 and 1048575);
+    if until_ms <= date_part('epoch', clock_timestamp()) * 1000 then
+      perform meridian.refuse(case when until_ms < 0 then 'NOT_LEADER' else 'NO_REGION_LEASE' end,
+        'This database lost the right to write before the commit.');
+    end if;
+  end if;
+  foreach entry in array string_to_array(ltrim(coalesce(current_setting('meridian.gates', true), '')), ' ') loop
     if strpos(entry, ':') > 0 then
       -- This entry was made by the fence of 0.4.0.
       doubted := split_part(entry, ':', 2);

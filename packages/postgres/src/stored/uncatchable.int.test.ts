@@ -102,6 +102,8 @@ describe.each(findPostgres())('refusals on PostgreSQL $major', (programs) => {
   it.each([
     [['begin', OWN, IMMEDIATE, 'set constraints all deferred']],
     [['begin', IMMEDIATE, OWN]],
+    [['begin', OWN, 'reset all']],
+    [['begin isolation level repeatable read', OWN, IMMEDIATE, 'reset all']],
     [['begin', OWN, IMMEDIATE, IMMEDIATE, 'savepoint s', IMMEDIATE, 'rollback to s']],
     [['begin', OWN, 'set constraints meridian_write immediate', IMMEDIATE]],
     [['begin isolation level serializable', OWN, 'select hurry()', 'alter table notes alter id set not null']],

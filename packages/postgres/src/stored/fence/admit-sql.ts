@@ -5,7 +5,7 @@ import { refuseSql } from '../uncatchable.ts'
 import { GLOBAL_WRITES } from './global-sql.ts'
 import { CHECK_LATE, lateCheckSql } from './late-check-sql.ts'
 import { EARLIEST } from './lease-groups.ts'
-import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
+import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, SHARED_LOCKS, TENANT_LOCKS, tenantLockSql } from './locks.ts'
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
 import { CHECK_ORIGIN, ORIGIN_SQL } from './origin-sql.ts'
 
@@ -75,6 +75,18 @@ export const exactly = (type: KeyType): string => (type === 'text' ? ' collate "
 export const tagSql = (type: KeyType, tenant = 'tenant'): string =>
   `concat('/', ${type === 'text' ? `encode(convert_to(${tenant}, 'UTF8'), 'hex')` : tenant}, ';')`
 
+/** PL/pgSQL for `check_gates` after a `RESET ALL`, which empties `meridian.gates`. The transaction's locks still name its shards. */
+const CHECK_BY_LOCKS = `
+    select min(coalesce(case when classid = ${FENCE_LOCKS} then meridian.lease_end(${EARLIEST})
+        when s.state <> 'closed' and (s.xmax = '0' or not ${HAS_OLD_SNAPSHOT}) then meridian.lease_end(s.lease) end, -1))
+      into until_ms from pg_locks left join meridian.shard s on s.opening = objid::bigint
+      where pid = pg_backend_pid() and ${SHARED_LOCKS}
+        and (classid in (${SHARD_LOCKS}, ${FENCE_LOCKS}) or classid::bigint - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask});
+    if until_ms <= ${NOW_MS} then
+      perform meridian.refuse(case when until_ms < 0 then 'NOT_LEADER' else 'NO_REGION_LEASE' end,
+        'This database lost the right to write before the commit.');
+    end if;`
+
 /** PL/pgSQL for the checks at a commit. That of a visit to the home runs only if the SQL condition `isGlobal` holds. */
 const commitChecksSql = (isGlobal: string): string => `${CHECK_ORIGIN}
   -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
@@ -85,7 +97,7 @@ const commitChecksSql = (isGlobal: string): string => `${CHECK_ORIGIN}
   if ${isGlobal} and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
   if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
   if ${IS_CALM} then return null; end if;
-  if held <> '' then perform meridian.check_gates(); end if;
+  perform meridian.check_gates();
   return null;`
 
 /**
@@ -226,7 +238,9 @@ declare
   its_lease integer;
   until_ms bigint;
 begin
-  foreach entry in array string_to_array(ltrim(current_setting('meridian.gates')), ' ') loop
+  if current_setting('meridian.gates', true) = '' then ${CHECK_BY_LOCKS}
+  end if;
+  foreach entry in array string_to_array(ltrim(coalesce(current_setting('meridian.gates', true), '')), ' ') loop
     if strpos(entry, ':') > 0 then
       -- This entry was made by the fence of 0.4.0.
       doubted := split_part(entry, ':', 2);
