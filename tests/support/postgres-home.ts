@@ -1,7 +1,7 @@
 import { install, tablesFile, withDatabase } from '@meridian/postgres'
 import type { KeyType } from '@meridian/postgres'
 import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
-import { startPostgresRegions } from './postgres-regions.ts'
+import { connectWriter, startPostgresRegions } from './postgres-regions.ts'
 import type { Name, Site } from './postgres-regions.ts'
 import { run } from './run-command.ts'
 
@@ -36,9 +36,7 @@ export async function startWithHome(servers: readonly PostgresServer[], keyType:
     /** One transaction of an application. */
     commit: (site: Site, sql: string) =>
       until(`${site.name} commits ${sql}`, async () => {
-        const app = await site.connectApp()
-        // No proxy runs here, and other direct sessions may not write global rows.
-        await app.query(`set application_name = 'meridian test'`)
+        const app = await connectWriter(site)
         return app.query(sql).finally(() => app.end())
       }),
   }

@@ -141,6 +141,13 @@ export function sharedServers(count: number, options: PostgresOptions = {}): rea
   return servers
 }
 
+/** A direct session of the application, with a name that lets it write global rows without a proxy. */
+export async function connectWriter(site: Site) {
+  const session = await site.connectApp(0)
+  await session.query(`set application_name = 'meridian test'`)
+  return session
+}
+
 /** A subscriber may connect again sooner than `pg_terminate_backend` with a timeout returns. So this does as the agent does. */
 export async function dropSlots(site: Site, condition: string): Promise<void> {
   const slots = await site.sql<{ name: string }>(

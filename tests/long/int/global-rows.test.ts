@@ -5,14 +5,14 @@ import { describe, expect, it } from 'vitest'
 import { MOVE_ABORTED, RANGE_CHANGING } from '../../support/command-error.ts'
 import { knownStep } from '../../support/agent-steps.ts'
 import { at, reconnecting } from '../../support/postgres-bank.ts'
-import { dropSlots, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import { connectWriter, dropSlots, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Name, PostgresRegions, Site } from '../../support/postgres-regions.ts'
 import { arrived, expectHealed, told } from '../../support/postgres-stalls.ts'
 import { usersSchema } from '../../support/postgres-users.ts'
 
 /** Runs a statement again and again as the application. `stop` gives the errors other than refusals of the fence. */
 function repeat(site: Site, next: (sql: Site['sql']) => Promise<unknown>) {
-  const sessions = reconnecting(() => site.connectApp(0))
+  const sessions = reconnecting(() => connectWriter(site))
   const stopped = new AbortController()
   const errors: string[] = []
   const running = (async () => {

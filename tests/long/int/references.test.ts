@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
-import { sharedServers } from '../../support/postgres-regions.ts'
+import { connectWriter, sharedServers } from '../../support/postgres-regions.ts'
 
 // Deletes of global rows to which a tenant of another region refers, beside one plain PostgreSQL. The home is `us`, with tenant 1.
 // Tenant 57 moves to `eu`, is then restricted to it, and at last tenant 1 is restricted to `us`.
@@ -87,7 +87,7 @@ beforeAll(async () => {
   const reading = await startReading(stack, servers, { database: 'refs', schema: OWN_SCHEMA, ...tables })
   regions = reading.regions
   const eu = await reading.startProxy('eu')
-  sessions = { us: await reading.connect(), eu: await eu.connect(), direct: await regions.us.connectApp() }
+  sessions = { us: await reading.connect(), eu: await eu.connect(), direct: await connectWriter(regions.us) }
   oracle = await (await servers[0].createDatabase('oracle', OWN_SCHEMA)).session()
   for (const session of [...Object.values(sessions), oracle]) stack.defer(() => session.end())
   for (const db of [sessions.direct, oracle]) await db.query('insert into users values (0)')
@@ -249,7 +249,7 @@ it('checks a thousand keys, and several transactions at once', async () => {
   await regions.us.sql('insert into users select generate_series(10001, 11000)')
   await regions.until('the insert', () => regions.eu.sql('insert into no_action values (57, 11000, 11000)'), ['23503'])
   expect(await outcome(sessions.direct, ['delete from users where id > 10000'], 0)).toBe('23503')
-  const others = await Promise.all(Array.from({ length: 10 }, () => regions.us.connectApp()))
+  const others = await Promise.all(Array.from({ length: 10 }, () => connectWriter(regions.us)))
   for (const session of others) onTestFinished(() => session.end())
   const results = others.map((session, at) =>
     session.query(`delete from users where id > 10000 and id % 10 = ${at}`).then(() => 'ok', String),
@@ -326,7 +326,7 @@ it('does not wait for its own earlier check when a cascade locks the deleted row
 
 it('refuses a ninth open transaction with the limit, and lets the eight go on', async () => {
   const [ninth, further, ...ids] = await newUsers(10)
-  const open = await Promise.all(ids.map(() => regions.us.connectApp()))
+  const open = await Promise.all(ids.map(() => connectWriter(regions.us)))
   for (const session of open) onTestFinished(() => session.end())
   for (const [at, id] of ids.entries()) expect(await outcome(open[at], ['begin', DELETE, CHECK], id)).toBe('ok')
   await expect(sessions.direct.query(`delete from users where id = ${ninth}`)).rejects.toMatchObject({
