@@ -25,6 +25,12 @@ export default class FileReporter implements Reporter {
   }
 
   onTestModuleEnd(module: TestModule): void {
+    for (const { message } of [module, ...module.children.allSuites()].flatMap((suite) => suite.errors()))
+      process.stdout.write(`failed: ${fileOf(module)}\n${message}\n`)
+    this.#record(module)
+  }
+
+  #record(module: TestModule): void {
     const path = process.env[RESULTS_VARIABLE]
     if (!path) return
     const isComplete = ![...module.children.allSuites()].some(({ name }) => isLeftOut(name))
@@ -34,7 +40,7 @@ export default class FileReporter implements Reporter {
 
   onTestRunEnd(modules: readonly TestModule[]): void {
     // An unhandled error can arrive after its file has been recorded.
-    for (const module of modules) if (this.#mayHaveThrown(module)) this.onTestModuleEnd(module)
+    for (const module of modules) if (this.#mayHaveThrown(module)) this.#record(module)
     const lines = modules
       .map((module) => ({ file: fileOf(module), wallMs: 0, cpuMs: 0, ...module.meta().cost }))
       .filter(({ wallMs }) => wallMs > 0)
