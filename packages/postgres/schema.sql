@@ -2907,6 +2907,13 @@ begin
   return exists (select from meridian.copy where start_key = '' and document ->> 'state' = 'leading');
 end $$;
 
+CREATE UNLOGGED SEQUENCE meridian.leased_in
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
 CREATE SEQUENCE meridian.openings
     START WITH 1
     INCREMENT BY 1
@@ -2916,13 +2923,15 @@ CREATE SEQUENCE meridian.openings
 
 CREATE FUNCTION meridian.lease_end(lease integer) RETURNS bigint
     LANGUAGE sql
-    RETURN (array_replace(ARRAY[pg_sequence_last_value((textcat('meridian.lease_'::text, (lease)::text))::regclass)], ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint), '253370764800000'::bigint))[1];
+    RETURN (CASE WHEN (pg_sequence_last_value('meridian.leased_in'::regclass) <> ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint)) THEN array_fill(NULL::bigint, ARRAY[1]) ELSE array_replace(ARRAY[pg_sequence_last_value((textcat('meridian.lease_'::text, (lease)::text))::regclass)], ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint), '253370764800000'::bigint) END)[1];
 
 CREATE FUNCTION meridian.lease_ends() RETURNS bigint[]
     LANGUAGE plpgsql
     AS $$
 begin
-  return array_replace(array[pg_sequence_last_value('meridian.lease_1'),
+  return case when pg_sequence_last_value('meridian.leased_in') <> (hashtextextended(pg_relation_filepath('meridian.openings'),
+    (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & 549755813887 | 2) then array_fill(null::bigint, array[32])
+    else array_replace(array[pg_sequence_last_value('meridian.lease_1'),
     pg_sequence_last_value('meridian.lease_2'),
     pg_sequence_last_value('meridian.lease_3'),
     pg_sequence_last_value('meridian.lease_4'),
@@ -2954,7 +2963,7 @@ begin
     pg_sequence_last_value('meridian.lease_30'),
     pg_sequence_last_value('meridian.lease_31'),
     pg_sequence_last_value('meridian.lease_32')], (hashtextextended(pg_relation_filepath('meridian.openings'),
-    (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & 549755813887 | 2), 253370764800000);
+    (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & 549755813887 | 2), 253370764800000) end;
 end $$;
 
 CREATE FUNCTION meridian.leaves_out(tenant anyelement) RETURNS boolean

@@ -10,7 +10,6 @@ import { formatAddress } from '../db/address.ts'
 import { unblockRepair } from './unblock-repair.ts'
 import { newId } from '../stored/names.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
-import { isRestartOf } from '../streams/proof/sighting.ts'
 import { DATABASE_DOWN, Session } from '../streams/session.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
 import { AgentRun } from './agent-run.ts'
@@ -22,11 +21,6 @@ import { shardService } from './shard-service.ts'
 import { tenantService } from './tenant-service.ts'
 
 const RECONNECT = { delayMsMin: 50, delayMsMax: 1_000 }
-/**
- * After its database has gone down, the agent tries this often without backing off. The lease outlasts a quick restart, and the
- * agent must not miss one that takes writes.
- */
-const QUICK_ATTEMPTS = 300
 const LAG_SAMPLE_MS = 100
 const DRAIN_MS = 2_000
 /** A waiting agent no longer counts as able to take over when its database has not responded for this long. */
@@ -56,8 +50,6 @@ export class PostgresAgent implements AsyncDisposable {
   #run: AgentRun | undefined
   /** The most recent session with the database. It is kept after its end, for the registration and the state that it knew. */
   #lastSession: Session | undefined
-  /** See `Sighting.hasRestarted`. */
-  #hasRestarted = false
   #trouble = 'the agent has not reached its database yet'
   /** The details of the error that ended the last session, or the last attempt to begin one. */
   #troubleDetails: MeridianError['details'] = {}
@@ -215,8 +207,7 @@ export class PostgresAgent implements AsyncDisposable {
         log.warn({ database: formatAddress(database), reason: messageOf(error) }, 'no session with the database')
       this.#trouble = trouble
       this.#troubleDetails = isMeridianError(error) ? error.details : {}
-      const watches = this.#lastSession !== undefined && this.#troubleDetails['reason'] === DATABASE_DOWN
-      await clock.sleep(backoffMs(RECONNECT, watches && failures < QUICK_ATTEMPTS ? 0 : failures, Math.random), signal)
+      await clock.sleep(backoffMs(RECONNECT, failures, Math.random), signal)
     }
   }
 
@@ -243,11 +234,10 @@ export class PostgresAgent implements AsyncDisposable {
         over.signal,
         () => this.#noteWaiting(),
         async (db) => {
-          if (last !== undefined && (await isRestartOf(db, last.state))) this.#hasRestarted = true
           await assertNotAwaitingRejoin(db, config.peers.values(), over.signal)
           await unblockRepair(db, config.peers, over.signal)
         },
-        last && { state: last.state, nodeEpoch: last.identity.nodeEpoch, hasRestarted: this.#hasRestarted },
+        last && { state: last.state, nodeEpoch: last.identity.nodeEpoch },
       ).finally(() => void (this.#waitedMs = -Infinity))
       // A promoted standby may lack the last registration. A deposed primary, with its earlier timeline, must not get it.
       // The node epoch numbers the registrations.
@@ -256,7 +246,6 @@ export class PostgresAgent implements AsyncDisposable {
       if (isSameOrPromoted && last.identity.nodeEpoch > session.identity.nodeEpoch)
         await session.storeIdentity(last.identity)
       this.#lastSession = session
-      this.#hasRestarted = false
       this.#troubleDetails = {}
       const { major, timeline } = session.state
       config.log.info({ database: formatAddress(config.database), major, timeline }, 'session with the database begun')

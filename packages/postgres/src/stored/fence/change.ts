@@ -2,7 +2,8 @@ import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { convertFenceSql, SHUT_OLD } from '../upgrade/old-fence.ts'
 import { entrancesSql } from './admit-sql.ts'
-import { LEASES } from './lease-groups.ts'
+import { NOTE_START } from './endless.ts'
+import { EARLIEST, LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
 import { mirrorFence, VERSIONS_KEPT } from './mirror.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
@@ -76,8 +77,8 @@ export const removeSql = (version: number, shards: readonly ShardRow[]): string 
   delete from meridian.removed_shards where version < ${version - VERSIONS_KEPT};`
 
 /**
- * Converts a fence of 0.4.0, and closes the shards whose lease sequences a crash has emptied, so that these can be used
- * again.
+ * Converts a fence of 0.4.0, and closes the shards whose leases a crash or a restart has ended, so that their sequences can be
+ * used again.
  */
 async function prepare(db: Database, fence: FenceMirror): Promise<FenceMirror> {
   const version = fence.version + 1
@@ -85,6 +86,7 @@ async function prepare(db: Database, fence: FenceMirror): Promise<FenceMirror> {
   await db.query(`${versionSql(version, fence.shards.length > 0 ? ['narrowed', 'revoked'] : [])} ${convert}
     update meridian.shard set state = 'closed', version = ${version} where state <> 'closed' and meridian.lease_end(lease) is null`)
   await db.query(`${SHUT_OLD}
-    select setval('meridian.lease_' || n, 0) from generate_series(1, ${LEASES}) n where meridian.lease_end(n) is null`)
+    select setval('meridian.lease_' || n, 0) from generate_series(${EARLIEST}, ${LEASES}) n where meridian.lease_end(n) is null;
+    ${NOTE_START}`)
   return readFence(db)
 }

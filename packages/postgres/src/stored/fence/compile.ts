@@ -40,6 +40,7 @@ interface Span {
  * - The shards are unchanged, and all leases still run. One sequence answers both, because reading it is cheap. If the first
  *   lease ends at the time T, and the shards have version 7, `calm` is `T - 7 * CALM_STEP_MS`. Code compiled for version 7 adds
  *   that product back, and compares T with the clock. Code for version 6 gets a time more than a day earlier, which has passed.
+ * - The server has not been restarted, which ends all leases.
  * - The transaction's snapshot includes this compilation. An older snapshot may be from before a tenant moved here.
  * - `held` is short. A transaction with many tenants locks whole shards instead, which `look_up` does.
  * - The session has not set `meridian.token`, the owner's fencing token that it expects, which `look_up` compares.
@@ -62,6 +63,7 @@ export async function compile(db: Database, { keyType, version }: FenceMirror): 
     )
     // The installation is incomplete, as when `uninstall` has made `meridian.admit` admit everything. That must stay so.
     if (xid === undefined) return
+    const started = await value<string>(db, 'select to_json(pg_postmaster_start_time())')
     const body = `
 declare
   held text collate "C" := coalesce(current_setting('meridian.gates', true), '');
@@ -73,6 +75,7 @@ begin
   ${CHECK_ORIGIN}
   calm := ${CALM};
   if calm + ${version * CALM_STEP_MS} > ${NOW_MS} and octet_length(held) < ${HELD_CHARACTERS_MAX}
+    and pg_postmaster_start_time() = '${started}'
     and (current_setting('meridian.token', true) <> '') is not true and pg_visible_in_snapshot('${xid}', pg_current_snapshot()) then
     ${searchSql(keyType, version, spans)}
   end if;

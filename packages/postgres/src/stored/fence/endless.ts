@@ -15,8 +15,16 @@ export const ENDLESS_MS = Date.UTC(9999, 0)
 export const ENDLESS_TAG = `(hashtextextended(pg_relation_filepath('meridian.openings'),
     (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & ${2 ** 39 - 1} | 2)`
 
+/** Makes the values of the lease sequences count, until the server is started again. */
+export const NOTE_START = `select setval('meridian.leased_in', ${ENDLESS_TAG})`
+
 /**
- * SQL for the ends of leases, with {@link ENDLESS_MS} in place of the tag.
+ * SQL for the ends of leases, with {@link ENDLESS_MS} in place of the tag. Those from before a restart are NULL, as after a crash.
+ * Otherwise a copy of the disk would take writes, and a server could take some in a run that no agent has seen.
+ *
  * @param stored SQL for an array of the values of lease sequences
+ * @param length that of the array
  */
-export const endsSql = (stored: string): string => `array_replace(${stored}, ${ENDLESS_TAG}, ${ENDLESS_MS})`
+export const endsSql = (stored: string, length = 1): string =>
+  `case when pg_sequence_last_value('meridian.leased_in') <> ${ENDLESS_TAG} then array_fill(null::bigint, array[${length}])
+    else array_replace(${stored}, ${ENDLESS_TAG}, ${ENDLESS_MS}) end`

@@ -9,7 +9,7 @@ import { KIND_SQL } from '../sql/kind-sql.ts'
 import { READERS_SQL } from '../sql/readers-sql.ts'
 import { refuseSql, uncatchableSql } from '../uncatchable.ts'
 import { admitCopiesSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
-import { endsSql } from './endless.ts'
+import { endsSql, NOTE_START } from './endless.ts'
 import { FORCED_SQL, hintSql } from './forced-sql.ts'
 import { globalSql } from './global-sql.ts'
 import { EARLIEST, LEASES } from './lease-groups.ts'
@@ -131,6 +131,9 @@ create unlogged sequence if not exists meridian.revoked;
 create unlogged sequence if not exists meridian.replaced;
 create unlogged sequence if not exists meridian.regrouped;
 create unlogged sequence if not exists meridian.lease_${EARLIEST} minvalue 0;
+-- Identifies the run of the server in which the leases were set.
+create unlogged sequence if not exists meridian.leased_in;
+${NOTE_START} where pg_sequence_last_value('meridian.leased_in') is null;
 create unlogged sequence if not exists meridian.recalls;
 -- Until this time, the shards are frozen for a change of the schema, or about to be.
 create unlogged sequence if not exists meridian.paused_until minvalue 0;${FORCED_SQL}

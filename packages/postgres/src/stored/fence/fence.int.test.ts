@@ -521,20 +521,22 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     expect(mirrorFence(undefined, (await poll) ?? '').shards).toMatchObject([{ id: LOW.id, state: 'open' }])
   })
 
-  it('is closed after a promotion and after a crash', async () => {
+  it.each(['kill', 'stop'] as const)('is closed after a promotion and after a %s', async (end) => {
     const { database, agent } = await fenced({ column: 'uuid', keyType: 'uuid' })
     const tenant = '7fffffff-ffff-ffff-ffff-ffffffffffff'
     const shard = { ...LOW, range: { start: EMPTY_KEY, end: keyOfText('8') } }
     await openShard(agent, shard, HOUR)
+    await renewLeases(agent, HOUR, 0)
     await using standby = await startPostgres({
       standbyOf: server,
       settings: { max_prepared_transactions: '2', max_connections: '150' },
     })
     await (await standby.database('postgres').session('postgres')).query('select pg_promote()')
-    await server.kill()
+    await server[end]()
     await server.start()
     for (const each of [standby.database(database.name), database]) {
       const [again, app] = [await each.connect(), await each.session()]
+      expect(await write(app, tenant)).toBe('NOT_LEADER')
       expect(await renewLease(again, [LOW.id], HOUR)).toEqual([])
       expect(await write(app, tenant)).toBe('NOT_LEADER')
       await openShard(again, shard, HOUR)

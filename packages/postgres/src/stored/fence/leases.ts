@@ -13,9 +13,6 @@ import { mayHaveWriters } from './writers.ts'
 // similar ends share a sequence, and are called a group. The sequence `meridian.calm` combines the earliest end with the
 // fence's version, for the fast path of the triggers.
 
-/** How far ahead `meridian.calm` vouches for an endless lease. A restart ends such a lease, but does not reset `calm`. */
-const ENDLESS_CALM_MS = 3_000
-
 /** A shard, and the lease that it is to have. */
 export interface Wanted extends Leased {
   /** The rows of `meridian.shard` that have the shard's keys now, and are not closed. */
@@ -53,8 +50,7 @@ export async function writeLeases(
       .join('')
   // The usual renewal: no row changes, so only sequences are set, and the fence keeps its version.
   if (moved.size === 0 && moreSql === undefined) {
-    const calmEnds = ends.values().map((ms) => (ms < ENDLESS_MS ? ms : fence.nowMs + ENDLESS_CALM_MS))
-    const calm = Math.min(fence.nowMs + CALM_STEP_MS / 10, ...calmEnds) - fence.version * CALM_STEP_MS
+    const calm = Math.min(fence.nowMs + CALM_STEP_MS / 10, ...ends.values()) - fence.version * CALM_STEP_MS
     await db.query((fence.isCompiled ? `select setval('meridian.calm', ${calm});` : END_CALM) + setSql(() => true))
     return
   }

@@ -69,7 +69,7 @@ const ENDS = `array[${Array.from({ length: LEASES }, (_, at) => `pg_sequence_las
 export const CHANGES_SQL = `
 create or replace function meridian.lease_ends() returns bigint[] language plpgsql as $$
 begin
-  return ${endsSql(ENDS)};
+  return ${endsSql(ENDS, LEASES)};
 end $$;
 
 create or replace function meridian.fence_changes(seen integer) returns jsonb language plpgsql

@@ -121,7 +121,7 @@ export function recordBoot(db: Database, sighting?: Sighting): Promise<void> {
     await db.query('lock table meridian.boot in exclusive mode')
     const [signs] = await rows<Signs>(db, SIGNS)
     const lacks = await lacksSighted(db, sighting)
-    if (signs !== undefined) await beginBoot(db, signs, lacks === false, sighting?.hasRestarted === true)
+    if (signs !== undefined) await beginBoot(db, signs, lacks === false)
     if (lacks === true) await noteLostWrites(db)
     await db.query(AWAIT_CRASH)
   })
@@ -131,14 +131,14 @@ export function recordBoot(db: Database, sighting?: Sighting): Promise<void> {
  * A start has lost nothing if the server has the files of a clean shutdown, or has recovered in place up to all that the agent has
  * seen. The files may be those of an earlier shutdown, but then the region has seen a later registration, and refuses them.
  */
-async function beginBoot(db: Database, signs: Signs, hasAllSighted: boolean, hasRestarted: boolean): Promise<void> {
+async function beginBoot(db: Database, signs: Signs, hasAllSighted: boolean): Promise<void> {
   const { id, lastMs, lostSlots, isOtherSystem, hasNewOids, newTimelines } = signs
   const isPromoted = signs.isPromoted && !isOtherSystem
   const isInPlace = !lostSlots && !isOtherSystem && !hasNewOids && newTimelines === 0
   const isWhole = (isInPlace && (id === '' || hasAllSighted)) || (await value(db, WAS_SHUT_DOWN)) === true
   // After two promotions, a clean shutdown would be that of the server in between, which may have lost commits itself.
-  // A lease outlasts a quick restart, so only an agent that has watched the former primary can rule out later writes there.
-  const mayBeSwitchover = newTimelines === 1 && (!isPromoted || (hasAllSighted && !hasRestarted))
+  // The former primary may have taken writes after that shutdown, but only in a run that an agent has seen.
+  const mayBeSwitchover = newTimelines === 1 && (!isPromoted || hasAllSighted)
   const doubt = isWhole || isInPlace ? null : mayBeSwitchover ? 'open' : 'final'
   // After a recovery or a promotion of the same system, the last replayed LSN is where the previous boot's commits end.
   await db.query(

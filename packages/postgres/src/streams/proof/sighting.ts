@@ -1,4 +1,4 @@
-import { rows, value } from '../../db/connection.ts'
+import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { ownMark } from '../../stored/state-queries.ts'
 import type { DatabaseState, Standing } from '../../stored/state.ts'
@@ -13,8 +13,6 @@ import type { DatabaseState, Standing } from '../../stored/state.ts'
 export interface Sighting {
   readonly state: DatabaseState
   readonly nodeEpoch: bigint
-  /** The agent has since reached a later start of that primary, but has got no session with it. */
-  readonly hasRestarted: boolean
 }
 
 const COMPARE = `select node_epoch > $1 as "isOutdated",
@@ -22,13 +20,6 @@ const COMPARE = `select node_epoch > $1 as "isOutdated",
   from meridian.agent, meridian.mark where shard = '' and term = '' and exists (select from meridian.boot where id <> '')`
 
 const presentBoot = ({ boots }: DatabaseState): string | undefined => boots.find(({ endedMs }) => endedMs === null)?.id
-
-const IS_RESTART = `select left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) = $1
-  and extract(epoch from pg_postmaster_start_time())::text <> split_part($2, ' ', 1)`
-
-/** Whether this server is the primary that had this state, and has been started again. It needs nothing of the schema `meridian`. */
-export const isRestartOf = async (db: Database, state: DatabaseState): Promise<boolean> =>
-  (await value(db, IS_RESTART, [state.timeline, presentBoot(state)])) === true
 
 /**
  * Whether the database lacks something that the agent has seen in it. Null if the agent cannot tell, because it has just started,
