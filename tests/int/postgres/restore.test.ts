@@ -26,7 +26,10 @@ describe('a restored database', () => {
       const { us, eu } = regions
       const restore = await backUp(servers[0], kind)
       await regions.write(us, 2)
+      // A new agent learns of the loss only from the standby.
+      if (kind === 'base backup') await us.stopAgent()
       await restore()
+      if (kind === 'base backup') await us.startAgent()
       await regions.noted(us, /restored to an earlier state.*eu-pg has its writes/)
       await regions.until('a refusal', () =>
         us.sql('insert into notes values (1, 9)').catch(({ code }) => code === '40001'),

@@ -19,8 +19,8 @@ import { pulseWhileLate, writeMarks } from './heartbeat.ts'
 
 /** The relations that a watch reads and its inputs do not, each with the reason why a change there needs no poll. */
 const NOT_NEEDED = {
-  // The input `configuration` shows each reload.
-  'the tables': 'pg_settings',
+  // The input `configuration` shows each reload. An index never changes its method or its operator classes.
+  'the tables': 'pg_am pg_opclass pg_settings',
   // These watches run for as long as there is any view, record, write, constraint or tombstone for them to examine.
   'the materialized views':
     'meridian.listed_table meridian.local_table meridian.materialized_view pg_authid pg_db_role_setting pg_depend ' +
@@ -52,9 +52,19 @@ beforeAll(async () => {
   const run = {
     session: { state: session.state, connections: pool, forSteps: pool, onMixedRequest() {}, onNews() {} },
     reconciler: { peers: new Map([['eu', { address, state: 'down' }]]) },
+    readings: { on() {} },
+    pulse: { onReading() {} },
     countLost: () => countLost(db),
   }
-  const config = { nodeId: 'us', pool: 'shop', database: address, peers: new Map(), regionServers: [], clock, log }
+  const config = {
+    nodeId: 'us',
+    pool: 'shop',
+    database: address,
+    peers: new Map(),
+    regionServers: ['127.0.0.1:1'],
+    clock,
+    log,
+  }
   watches = FEATURES.flatMap((open) => open(run, { config }).watches ?? [])
   for (const { poll } of [...watches, ...watches]) await poll(stop.signal)
 })

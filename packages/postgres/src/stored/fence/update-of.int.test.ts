@@ -77,7 +77,8 @@ describe.each(findPostgres())('column-specific triggers on PostgreSQL $major', (
     await session.query('begin; update orders set n = 1 where id = 2; set constraints all immediate')
     const calls = await value(session, 'select json_object_agg(funcname, calls) from pg_stat_xact_user_functions')
     await session.query('rollback')
-    expect(calls).toEqual({ leaves_out: 1, admit_integer: 1, at_commit: 1 })
+    // Only SET CONSTRAINTS causes the last two.
+    expect(calls).toEqual({ leaves_out: 1, admit_integer: 1, at_commit: 1, check_late: 1, schedule_check: 1 })
     // PostgreSQL parses these nodes for each UPDATE, at 5,000 to 9,000 instructions each.
     const nodes = `select sum(regexp_count(tgqual::text, '[{]'))::int from pg_trigger
       where tgrelid = 'public.orders'::regclass and tgenabled = 'O' and tgtype & 16 > 0 and tgattr[0] is null`

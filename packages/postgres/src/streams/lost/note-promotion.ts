@@ -20,7 +20,7 @@ import { UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
 // A switchover is proven by two facts. The WAL ends with a shutdown checkpoint, and the former primary has opened no range after
 // that shutdown. For that it would have needed a new registration with the region, which the promoted server would lack. The agent
 // or the operator's `rejoin` must then have helped this server to register, and both make the doubt `final` (`proof/boots.ts`).
-// So does a restart that the agent has seen or may have missed, because it may have taken writes under the old lease.
+// So does a restart that the agent has seen or may have missed, because that run may have taken writes.
 
 /** Writes wait for the proof. Without it, the promotion counts as one that may have lost commits. */
 const PROOF_MS_MAX = 3_000

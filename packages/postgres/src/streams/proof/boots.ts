@@ -170,11 +170,22 @@ async function noteLostWrites(db: Database): Promise<void> {
   if (rowCount) await db.query(CHECK_IDS)
 }
 
+/**
+ * Deletes the quarantine's entry about a start that might have been a promotion, once it is known to be a restore. The operator
+ * then accepts the loss, or a transfer reports it, as if the agent had known at once.
+ */
+const WITHDRAW_DOUBT = `delete from meridian.lost where generation = 0 and id = 'unlisted' and committed_ms in (
+  select ended_ms from meridian.boot where ended_by_promotion is null
+    and ended_ms >= (select max(ended_ms) from meridian.boot where standing = 'resumed'))`
+
 /** Sets the standing of the present boot, unless it is `resumed`, which is final. */
 export async function setStanding(db: Database, standing: Standing): Promise<void> {
   const sql = `update meridian.boot set standing = $1 where ended_ms is null and standing <> 'resumed'`
   await durably(db, async () => {
-    if (standing === 'behind') await noteLostWrites(db)
+    if (standing === 'behind') {
+      await noteLostWrites(db)
+      await db.query(WITHDRAW_DOUBT)
+    }
     await db.query(sql, [standing])
   })
 }
