@@ -1,7 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { at } from '../../support/postgres-bank.ts'
 import { AWAY, startPeople } from '../../support/postgres-people.ts'
-import { sharedServers } from '../../support/postgres-regions.ts'
+import { connectWriter, sharedServers } from '../../support/postgres-regions.ts'
 
 describe('regions with global rows', () => {
   const servers = sharedServers(2)
@@ -10,7 +10,8 @@ describe('regions with global rows', () => {
     await using people = await startPeople(servers)
     const { regions } = people
     const { us, eu } = regions
-    const app = await us.database.session()
+    const app = (await connectWriter(us)).on('error', () => {})
+    onTestFinished(() => app.end())
     await app.query('delete from users where id = 1')
     await people.swept([2, 3, 4, 5])
     await app.query('insert into users values (1)')

@@ -59,7 +59,9 @@ beforeAll(async () => {
   python = await obtainPython()
   const prepare = async (databases) => void (await Promise.all(databases.map(migrate)))
   const agent = () => ({ limits: { deleteAfterMs: 1000 } })
-  regions = stack.use(await startPostgresRegions({ servers, database: 'shop', prepare, agent }))
+  // No fault here ends a lease. A busy machine could, because servers, agents and proxies share one thread.
+  const timing = { nodeLeaseMs: 20_000, regionLeaseMs: 30_000 }
+  regions = stack.use(await startPostgresRegions({ servers, database: 'shop', prepare, agent, timing }))
   await regions.open()
   await regions.settled()
   for (const { name } of regions.sites) {

@@ -19,6 +19,8 @@ it('commits mixed transactions at a new home before it has copied the global row
   await shop.failOver('us', 'ap')
 
   await shop.works()
+  const right = `select meridian.global_right() -> 'globalRightMs' as ms`
+  await until('eu may read no global rows', async () => (await eu.sql(right))[0].ms === 0)
   await until('a commit whose global write comes first', async () => {
     expect((await shop.signUp(undefined, 'select 1')).answer).toBe('committed')
     return true
@@ -30,7 +32,7 @@ it('commits mixed transactions at a new home before it has copied the global row
     for (const sql of ['begin', lock, 'insert into counters values (2, 0)', 'commit']) await app.query(sql)
     return true
   })
-  expect(await eu.sql(`select meridian.global_right() -> 'globalRightMs' as ms`)).toEqual([{ ms: 0 }])
+  expect(await eu.sql(right)).toEqual([{ ms: 0 }])
   expect(await shop.idsAt(eu, 'counters')).toEqual([])
   // The home still refuses what the outdated copy allows.
   expect((await shop.signUp('insert into counters values (1, 0)')).answer).toMatch(/^23505 /)

@@ -71,8 +71,6 @@ it('replays a global write together with its BEGIN, also with client, owner and 
     homeKey: () => own,
   }
   const proxy = await holding('; begin', 'insert into people', { routes })
-  // The proxy's very first statement there waits for a poll, which shows that the database may read global rows.
-  await (await proxy.connect({ database: 'shop/1' })).query('select from people')
   const client = await proxy.connect({ database: 'shop/100' })
   await client.query('begin')
   expect(await one(client, 'insert into people values (1) returning here()')).toBe('east')

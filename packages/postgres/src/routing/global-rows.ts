@@ -25,7 +25,8 @@ export const mayReadGlobalRows = ({ touches, isOpaque }: StatementAnalysis): boo
 export function routeGlobalRead(analysis: StatementAnalysis, facts: Facts): Route | undefined {
   const { session, transaction, database, statement } = facts
   if (database.hasGlobalRight || database.ownsAll || statement.isRejected) return undefined
-  const reads = mayReadGlobalRows(analysis)
+  // A plain insert shows nothing of the copy, and the home checks its constraints.
+  const reads = mayReadGlobalRows(analysis) && !(analysis.insertsGlobalRow === true && analysis.onlyInserts === true)
   // Only the first poll tells whether the database has the right.
   if (database.state === undefined) return reads ? wait('catalog') : undefined
   // A snapshot that is kept has to serve the later statements of its block too.
