@@ -43,7 +43,7 @@ test.each<[boolean, string, RangeDescriptor[], string, Record<number, string>]>(
   [false, 'the last node has only just died', [followed], 'a- b- c~', { 1: 'abc' }],
   [false, 'the last node has died at this moment', [followed], 'a- b- c!', { 1: 'abc' }],
   [false, 'one range can still be written', [followed, other], 'a b- c- d e', { 1: 'abc', 2: 'ade' }],
-  [false, 'nobody may take a range over', [manual], 'a- b- c-', { 2: 'abc' }],
+  [true, 'only a person may take a range over', [manual], 'a- b- c-', { 2: 'abc' }],
   [false, 'nobody can take a range over', [alone], 'a- b- c-', { 1: 'abc' }],
   [false, 'it owns nothing', [rangeSample(1, { owner: rangeSample(1).standbys[0] ?? US, standbys: [US] })], 'a-', {}],
   [false, 'its range is vacant', [rangeSample(1, { status: 'vacant' })], 'a- b- c-', {}],

@@ -21,7 +21,8 @@ export interface RegionSources {
 
 /**
  * Whether the region should let others take over its ranges: for `failoverAfterMs` it could write to none of them, and some of
- * them may be taken over. A node whose disk is full renews no lease, so it counts as down. While a single shard can be
+ * them have a standby. The policy does not matter: only a silent region's global rows are taken over, and a person is asked only
+ * about such a region. A node whose disk is full renews no lease, so it counts as down. While a single shard can be
  * written, the region keeps its lease: a takeover would stop that shard too.
  */
 export function hasStopped(sources: RegionSources): boolean {
@@ -35,7 +36,7 @@ export function hasStopped(sources: RegionSources): boolean {
   if (down.size === 0 || wallMs - Math.max(startedWallMs, ...down.values()) < failoverAfterMs) return false
   const owned = ranges.filter((range) => range.owner === region && rangeIsOpen(range))
   return (
-    owned.some(({ failover, standbys }) => failover === 'auto' && standbys.length > 0) &&
+    owned.some(({ standbys }) => standbys.length > 0) &&
     owned.every(({ rangeId }) => {
       const page = pages.get(rangeId)?.page
       // Without a page, the range has only just come here.

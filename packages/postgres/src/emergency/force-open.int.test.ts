@@ -174,6 +174,18 @@ describe.each(findPostgres())('force-open on PostgreSQL $major', (programs) => {
     await waiting
   })
 
+  it('has to be repeated after each clean restart', async () => {
+    const { database, writes } = await abandoned()
+    for (const _ of [1, 2]) {
+      await server.stop()
+      await server.start()
+      const app = await database.session()
+      expect(await writes(app)).toEqual(Array(3).fill('NOT_LEADER'))
+      await forceOpen(await database.connect(), ORDER)
+      expect(await writes(app)).toEqual(['ok', 'ok', 'ok'])
+    }
+  })
+
   it('has to be repeated after a crash, and refuses a restored database until its loss is accepted', async () => {
     const [crashed, restored] = [await abandoned(), await abandoned()]
     await forceOpen(crashed.db, ORDER)
