@@ -217,12 +217,13 @@ function observed(
 
   const silentFor = (ms: number): NodeRecord[] => watches.overdue(nowMs, ms).flatMap((id) => nodes.get(id) ?? [])
   const late = silentFor(nodeWaitMs)
+  // A node renews three times in a lease, so after half of one it has missed a renewal.
+  const missing = silentFor(nodeWaitMs / 2)
   const [brake, silent] = braked(before.brake, {
     nowMs,
     silent: late,
-    // A node renews three times in a lease, so after half of one it has missed a renewal.
-    missing: late.length === 0 && before.brake.recovery === undefined ? [] : silentFor(nodeWaitMs / 2),
-    up: late.length === 0 ? [] : world.nodes.filter(({ status }) => status === 'up'),
+    missing,
+    up: missing.length === 0 ? [] : world.nodes.filter(({ status }) => status === 'up'),
     waitMs: nodeWaitMs,
     slowStartEveryMs: timing.slowStartEveryMs,
     most: RegionLimits.nodesPerTxnMax,

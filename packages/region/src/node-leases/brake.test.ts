@@ -171,6 +171,8 @@ describe('the brake', () => {
         }
         expect(dead).toEqual(['n0'])
       }),
+      // This partition heals before any node is silent.
+      { examples: [[{ total: 10, cutMs: 4000, seed: 888_592_960 }]] },
     )
   })
 

@@ -13,7 +13,7 @@ export interface Brake {
   readonly on: { readonly sinceMs: number; readonly nextMs: number; readonly isHolding?: boolean } | undefined
   /** Nodes that were declared dead within the last W_N, oldest first. */
   readonly fallen: readonly { readonly atMs: number; readonly zone: ZoneId }[]
-  /** Set while the brake is on, and during the grace period after it. */
+  /** Set while the brake is on or a partition begins, and during the grace period after it. */
   readonly recovery?: Recovery
 }
 
@@ -70,9 +70,15 @@ export function braked(before: Brake, sight: BrakeSight): readonly [Brake, reado
     const on = { sinceMs: before.on?.sinceMs ?? nowMs, nextMs: recovery.grace.untilMs }
     return [{ on: silent.length === 0 ? undefined : on, fallen, recovery }, []]
   }
-  if (silent.length === 0) return [{ on: undefined, fallen }, []]
   const isHalf = isPartition(missing.length + fallen.length, up.length + fallen.length)
-  const isHolding = before.on?.isHolding === true || (isHalf && missing.length >= HELD_NODES_MIN)
+  const isLarge = isHalf && missing.length >= HELD_NODES_MIN
+  // A partition can heal before any node is silent. Its last nodes to return need the grace period too.
+  if (silent.length === 0)
+    return [
+      { on: undefined, fallen, ...(isLarge && { recovery: { missing: recovery?.missing ?? missing.length } }) },
+      [],
+    ]
+  const isHolding = before.on?.isHolding === true || isLarge
   // A zone counts as lost only by its silent nodes. By then, a partition that reaches beyond the zone has shown its whole size.
   const zones = isHalf || isHolding ? new Set<ZoneId>() : lostZones([...silent, ...fallen], [...up, ...fallen])
   const outside = <T extends { readonly zone: ZoneId }>(nodes: readonly T[]): readonly T[] =>
