@@ -16,11 +16,8 @@ const BUDGETS = {
   reads: { 'tenant = 1': 1, [`code = '${CODE[1]}'`]: 2, 'tenant = 57': 1, true: 1 },
   /** Of one agent. It reads another database too. */
   idleMinute: { statements: 1250, commits: 700 },
-  /**
-   * The statements of the steps for which writes wait, and the global commits that change a range. In this first move, one
-   * of those gives the global rows their own range.
-   */
-  move: { 'freeze-fence': 18, 'begin-ownership': 12, 'open-fence': 11, commits: 5 },
+  /** The statements of the steps for which writes wait, and the global commits that change a range. */
+  move: { 'freeze-fence': 18, 'begin-ownership': 12, 'open-fence': 11, commits: 4 },
   takeover: { 'seal-copy': 15, 'begin-ownership': 17, 'open-fence': 11, commits: 1 },
 }
 

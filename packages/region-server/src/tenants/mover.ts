@@ -12,7 +12,7 @@ import {
   OWNERSHIP_BATCH_MAX,
   transferWords,
 } from '@meridian/topology'
-import type { KeyspaceName, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { Key, KeyspaceName, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import { REASON_CHARS_MAX } from '@meridian/protocol'
 import { LATE_LEASE, leaseObjection, wasAbortedByLateLease } from '../lease-objection.ts'
 import type { ServerParts } from '../server-parts.ts'
@@ -55,6 +55,8 @@ interface Task {
 export class Mover {
   /** Why tenants were given up. */
   readonly failed = new Map<string, string>()
+  /** A key that is cut together with the first tenants. Two cuts in quick succession would make the owner's writes wait. */
+  alsoCut: Key | undefined
   readonly #server: ServerParts
   readonly #job: JobRecord
   readonly #keyspace: KeyspaceName
@@ -186,6 +188,8 @@ export class Mover {
     }
     const uncut = tasks.filter(({ step }) => step.kind === 'cut')
     const keys = uncut.flatMap(({ goal: { run } }) => [run.start, run.end])
+    if (this.alsoCut !== undefined) keys.push(this.alsoCut)
+    this.alsoCut = undefined
     if (keys.length > 0)
       work.push(this.#attempt(uncut, () => this.#server.bounds.cut(keyspace, keys, this.#job.operation, this.#signal)))
     await Promise.all(work)

@@ -11,7 +11,7 @@ import {
   keyspaceName,
   SAFE_DEFAULTS_VERSION,
 } from '@meridian/topology'
-import type { KeyspaceName } from '@meridian/topology'
+import type { Key, KeyspaceName } from '@meridian/topology'
 import { globalTablesOf, hasGlobalRows } from '../home/database-tables.ts'
 import { withProgress } from '../jobs/job-progress.ts'
 import type { Progress } from '../jobs/job-progress.ts'
@@ -66,7 +66,7 @@ async function place(placing: Placing): Promise<JobStep> {
   const mover = new Mover(server, record, keyspace, signal)
   const moving = (note: string): void => tell({ phase: 'move', note })
   if (record.phase === 'move') {
-    await separateHome(placing)
+    mover.alsoCut = await homeCut(placing)
     await mover.reach(goals, moving, isAborting)
   }
   if (isAborting()) await abortTransfers(placing, mover)
@@ -97,21 +97,16 @@ async function place(placing: Placing): Promise<JobStep> {
 }
 
 /**
- * Gives the global rows a range of their own before a tenant leaves the home, so that its new region can take them over. If
- * that fails now, `RangeBounds` makes up for it.
+ * The cut that gives the global rows a range of their own before a tenant leaves the home, so that its new region can take them
+ * over. If that fails now, `RangeBounds` makes up for it.
  */
-async function separateHome({ server, job: { record, signal }, keyspace, goals }: Placing): Promise<void> {
+async function homeCut({ server, job: { signal }, keyspace, goals }: Placing): Promise<Key | undefined> {
   const { ranges, clusterVersion } = server.globalView
   const first = ranges.get(keyspace, EMPTY_KEY)
-  if (first === undefined || isHomeOnly(first) || clusterVersion < SAFE_DEFAULTS_VERSION) return
-  if (goals.every(({ to }) => to.owner === first.owner)) return
+  if (first === undefined || isHomeOnly(first) || clusterVersion < SAFE_DEFAULTS_VERSION) return undefined
+  if (goals.every(({ to }) => to.owner === first.owner)) return undefined
   const tables = await globalTablesOf(server, first, signal)
-  if (tables === undefined || !hasGlobalRows(tables)) return
-  try {
-    await server.bounds.cut(keyspace, [homeRangeEnd(tenantKeyspace(server, keyspace).type)], record.operation, signal)
-  } catch (error) {
-    if (!isMeridianError(error) || signal.aborted) throw error
-  }
+  return tables && hasGlobalRows(tables) ? homeRangeEnd(tenantKeyspace(server, keyspace).type) : undefined
 }
 
 async function abortTransfers({ server, job: { record, signal } }: Placing, mover: Mover): Promise<void> {
