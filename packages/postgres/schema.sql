@@ -828,7 +828,7 @@ begin
       is_waiting := true;
     end if;
     exit when not is_waiting;
-    if is_exact and waited_ms >= 20000 then
+    if is_exact and waited_ms >= 30000 then
       if current_setting('transaction_read_only') = 'off' then perform setval('meridian.unconfirmed_lsn', (asked - '0/0')::bigint); end if;
       return null;
     elsif is_exact and waited_ms >= 200 and current_setting('transaction_read_only') = 'off' then

@@ -11,7 +11,7 @@ import { IS_RUNNING } from '../fence/forced-sql.ts'
 // heartbeat row) of a reader names the stream that brings its global rows, and the home watches the slot of that stream.
 
 /** How long a commit waits for the listed readers, ms. The agent needs about 13 s to drop one. */
-export const READERS_WAIT_MS = 20_000
+export const READERS_WAIT_MS = 30_000
 /** A commit that has waited this long tells the agent, ms. */
 const TELL_AFTER_MS = 200
 /** How long a wait lasts that nobody can end by dropping the reader, ms. */
