@@ -2907,13 +2907,6 @@ begin
   return exists (select from meridian.copy where start_key = '' and document ->> 'state' = 'leading');
 end $$;
 
-CREATE UNLOGGED SEQUENCE meridian.leased_in
-    START WITH 1
-    INCREMENT BY 1
-    NO MINVALUE
-    NO MAXVALUE
-    CACHE 1;
-
 CREATE SEQUENCE meridian.openings
     START WITH 1
     INCREMENT BY 1
@@ -2923,13 +2916,13 @@ CREATE SEQUENCE meridian.openings
 
 CREATE FUNCTION meridian.lease_end(lease integer) RETURNS bigint
     LANGUAGE sql
-    RETURN (CASE WHEN (pg_sequence_last_value('meridian.leased_in'::regclass) <> ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint)) THEN array_fill(NULL::bigint, ARRAY[1]) ELSE array_replace(ARRAY[pg_sequence_last_value((textcat('meridian.lease_'::text, (lease)::text))::regclass)], ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint), '253370764800000'::bigint) END)[1];
+    RETURN (CASE WHEN (pg_sequence_last_value(('meridian.leased_in'::text)::regclass) <> ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint)) THEN array_fill(NULL::bigint, ARRAY[1]) ELSE array_replace(ARRAY[pg_sequence_last_value((textcat('meridian.lease_'::text, (lease)::text))::regclass)], ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint), '253370764800000'::bigint) END)[1];
 
 CREATE FUNCTION meridian.lease_ends() RETURNS bigint[]
     LANGUAGE plpgsql
     AS $$
 begin
-  return case when pg_sequence_last_value('meridian.leased_in') <> (hashtextextended(pg_relation_filepath('meridian.openings'),
+  return case when pg_sequence_last_value('meridian.leased_in'::text::regclass) <> (hashtextextended(pg_relation_filepath('meridian.openings'),
     (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & 549755813887 | 2) then array_fill(null::bigint, array[32])
     else array_replace(array[pg_sequence_last_value('meridian.lease_1'),
     pg_sequence_last_value('meridian.lease_2'),
@@ -5822,6 +5815,13 @@ CREATE UNLOGGED SEQUENCE meridian.lease_9
     START WITH 0
     INCREMENT BY 1
     MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.leased_in
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
     NO MAXVALUE
     CACHE 1;
 

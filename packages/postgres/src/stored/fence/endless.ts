@@ -21,10 +21,11 @@ export const NOTE_START = `select setval('meridian.leased_in', ${ENDLESS_TAG})`
 /**
  * SQL for the ends of leases, with {@link ENDLESS_MS} in place of the tag. Those from before a restart are NULL, as after a crash.
  * Otherwise a copy of the disk would take writes, and a server could take some in a run that no agent has seen.
+ * The name of the sequence is text, so that no function depends on it, and `REPAIR_SEQUENCES` can drop it.
  *
  * @param stored SQL for an array of the values of lease sequences
  * @param length that of the array
  */
 export const endsSql = (stored: string, length = 1): string =>
-  `case when pg_sequence_last_value('meridian.leased_in') <> ${ENDLESS_TAG} then array_fill(null::bigint, array[${length}])
+  `case when pg_sequence_last_value('meridian.leased_in'::text::regclass) <> ${ENDLESS_TAG} then array_fill(null::bigint, array[${length}])
     else array_replace(${stored}, ${ENDLESS_TAG}, ${ENDLESS_MS}) end`
