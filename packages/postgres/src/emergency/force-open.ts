@@ -5,12 +5,11 @@ import { isLockTimeout, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteText } from '../db/quoting.ts'
 import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
-import { openingsSql, readFence, silentVersionSql } from '../stored/fence/change.ts'
-import { NOTE_START } from '../stored/fence/endless.ts'
+import { clearEndedLeasesSql, openingsSql, readFence, silentVersionSql } from '../stored/fence/change.ts'
 import { IS_RUNNING } from '../stored/fence/forced-sql.ts'
 import { END_EARLIEST, END_FORCED, forcedOrders } from '../stored/fence/forced.ts'
 import type { ForcedOrder } from '../stored/fence/forced.ts'
-import { EARLIEST, LEASES } from '../stored/fence/lease-groups.ts'
+import { LEASES } from '../stored/fence/lease-groups.ts'
 import type { FenceMirror, ShardRow } from '../stored/fence/mirror.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { observe } from '../stored/observe.ts'
@@ -210,8 +209,6 @@ async function open(
   // Set the leases after the commit, because `setval` takes effect at once. A longer lease from the agent stays.
   const leases = new Set(forced.map((row) => (row.state === 'closed' ? earliestGroup : row.lease)))
   const given = [...leases].filter((lease) => endOf(lease) <= Math.max(untilMs, fence.forced?.untilMs ?? 0))
-  // Those from before a restart are emptied first, or they would count again.
-  await db.query(`select setval('meridian.lease_' || n, 0, false) from generate_series(${EARLIEST}, ${LEASES}) n where meridian.lease_end(n) is null;
-    ${NOTE_START}; ${END_EARLIEST}
+  await db.query(`${clearEndedLeasesSql('empty')} ${END_EARLIEST}
     select setval('meridian.lease_' || n, ${untilMs}) from unnest('{${given.join()}}'::integer[]) n`)
 }

@@ -77,6 +77,15 @@ export const removeSql = (version: number, shards: readonly ShardRow[]): string 
   delete from meridian.removed_shards where version < ${version - VERSIONS_KEPT};`
 
 /**
+ * Lets leases be set again after a restart. Those from before it are cleared first, or they would count again.
+ *
+ * @param to with `empty`, their shards go on reading as closed, and {@link changing} still closes them later
+ */
+export const clearEndedLeasesSql = (to: 'zero' | 'empty'): string => `
+  select setval('meridian.lease_' || n, 0, ${to === 'zero'}) from generate_series(${EARLIEST}, ${LEASES}) n where meridian.lease_end(n) is null;
+  ${NOTE_START};`
+
+/**
  * Converts a fence of 0.4.0, and closes the shards whose leases a crash or a restart has ended, so that their sequences can be
  * used again.
  */
@@ -85,8 +94,6 @@ async function prepare(db: Database, fence: FenceMirror): Promise<FenceMirror> {
   const convert = fence.isOld ? convertFenceSql(fence) + entrancesSql(fence.keyType) : ''
   await db.query(`${versionSql(version, fence.shards.length > 0 ? ['narrowed', 'revoked'] : [])} ${convert}
     update meridian.shard set state = 'closed', version = ${version} where state <> 'closed' and meridian.lease_end(lease) is null`)
-  await db.query(`${SHUT_OLD}
-    select setval('meridian.lease_' || n, 0) from generate_series(${EARLIEST}, ${LEASES}) n where meridian.lease_end(n) is null;
-    ${NOTE_START}`)
+  await db.query(`${SHUT_OLD} ${clearEndedLeasesSql('zero')}`)
   return readFence(db)
 }
