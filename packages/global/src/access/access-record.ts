@@ -44,6 +44,8 @@ export interface Issuer {
   readonly nameClaim: string
   /** The claim with the groups of a person. Absent or empty: `groups`. */
   readonly groupsClaim?: string
+  /** An address counts without `email_verified`. */
+  readonly trustsAddresses?: boolean
   /** Its public keys when they were last fetched: a JWK set in JSON. */
   readonly keys: string
 }
@@ -132,6 +134,7 @@ const issuer = object<Issuer>({
   clientId: text(),
   nameClaim: text(),
   groupsClaim: optional(text()),
+  trustsAddresses: optional(flag),
   keys: text(),
 })
 

@@ -27,7 +27,7 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
   const wireProposal = ({ id, by, what, permission, approvedBy = '' }: Proposal) => {
     return { id, by, what, permission, approvedBy }
   }
-  const wireIssuer = (issuer: Issuer) => ({ groupsClaim: '', ...issuer })
+  const wireIssuer = (issuer: Issuer) => ({ groupsClaim: '', trustsAddresses: false, ...issuer })
   /** Returns when this server goes by the change. */
   const commit = async (change: (record: AccessRecord) => AccessRecord, signal: AbortSignal) => {
     const { globalStore, globalView } = parts()
@@ -110,13 +110,13 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
       return { approved: approved && wireProposal(approved) }
     },
 
-    setIssuer: async ({ url, clientId, nameClaim, groupsClaim }, { signal }) => {
+    setIssuer: async ({ url, clientId, nameClaim, groupsClaim, trustsAddresses }, { signal }) => {
       if (url !== '' && nameClaim === '')
         throw invalidField('nameClaim', 'nameClaim is empty: name the claim that names a person, such as email')
       const issuer =
         url === ''
           ? undefined
-          : { url, clientId, nameClaim, groupsClaim, keys: await parts().fetchIssuerKeys(url, signal) }
+          : { url, clientId, nameClaim, groupsClaim, trustsAddresses, keys: await parts().fetchIssuerKeys(url, signal) }
       await commit((each) => setIssuer(each, issuer), signal)
       return {}
     },

@@ -51,7 +51,15 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600, port = 0
 
   const sign = (claims: Claims): Promise<string> => {
     const nowS = Math.floor(Date.now() / 1000)
-    return new SignJWT({ iss: url, aud: clientId, iat: nowS, exp: nowS + lifeS, sub: 'somebody', ...claims })
+    return new SignJWT({
+      iss: url,
+      aud: clientId,
+      iat: nowS,
+      exp: nowS + lifeS,
+      sub: 'somebody',
+      email_verified: true,
+      ...claims,
+    })
       .setProtectedHeader({ alg: 'ES256', kid: key.kid })
       .sign(key.privateKey)
   }

@@ -12,6 +12,7 @@ import { signingKeys } from './signing-keys.ts'
 import { personOf } from './tokens.ts'
 
 const BOB = { email: 'bob@example.com' }
+const UNSURE = { ...BOB, email_verified: undefined }
 const nowS = Math.floor(Date.now() / 1000)
 let issuer: LabIssuer
 let stranger: LabIssuer
@@ -35,6 +36,12 @@ it('a token names a person and his groups', async () => {
   expect(await personOf(known, await issuer.sign({ ...BOB, exp: nowS - 30 }))).toMatchObject({ name: BOB.email })
 })
 
+it('an issuer whose addresses are trusted need not say that they are verified, but may deny it', async () => {
+  const trusted = { ...known, trustsAddresses: true }
+  expect(await personOf(trusted, await issuer.sign(UNSURE))).toMatchObject({ name: BOB.email })
+  await expect(personOf(trusted, await issuer.sign({ ...BOB, email_verified: false }))).rejects.toThrow('not verified')
+})
+
 const unsigned = (claims: object): string =>
   [{ alg: 'none' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.') + '.'
 
@@ -53,6 +60,7 @@ it.each<[string, () => Promise<string> | string, string]>([
   ],
   ['names nobody', () => issuer.sign({ groups: ['sre'] }), 'there is no email'],
   ['has an address that nobody has verified', () => issuer.sign({ ...BOB, email_verified: false }), 'not verified'],
+  ['does not say that its address is verified', () => issuer.sign(UNSURE), '--trust-addresses'],
   ['is no token', () => 'x', 'Invalid'],
 ])('a token that %s is refused', async (_, token, why) => {
   await expect(personOf(known, await token())).rejects.toMatchObject({
@@ -94,12 +102,14 @@ async function countingIssuer(signer: LabIssuer, people: Readonly<Record<string,
 
 it('UserInfo counts only for the person of the ID token', async () => {
   const { url } = await countingIssuer(issuer, {
-    bobs: { ...BOB, sub: 'bob', groups: ['sre'] },
+    bobs: { ...BOB, email_verified: true, sub: 'bob', groups: ['sre'] },
     mals: { ...BOB, sub: 'mal', email_verified: 'false' },
   })
   const person = async (claims: object, accessToken?: string) =>
     personOf({ ...known, url }, await issuer.sign({ ...claims, iss: url }), accessToken)
   expect(await person({ sub: 'bob' }, 'bobs')).toEqual({ name: BOB.email, groups: ['sre'] })
+  expect(await person({ ...UNSURE, sub: 'bob', groups: [] }, 'bobs')).toEqual({ name: BOB.email, groups: [] })
+  await expect(person({ ...UNSURE, sub: 'bob' }, 'expired')).rejects.toThrow('does not say that')
   await expect(person({ sub: 'eve' }, 'bobs')).rejects.toThrow('the access token belongs to another person')
   await expect(person({ sub: 'mal' }, 'mals')).rejects.toThrow('bob@example.com is not verified')
   await expect(person({ sub: 'bob' }, 'expired')).rejects.toThrow('/me answered 401')

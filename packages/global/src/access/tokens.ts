@@ -13,6 +13,7 @@ const ALGORITHMS = ['RS256', 'PS256', 'ES256', 'EdDSA', 'Ed25519']
 const LEEWAY_S = 60
 const GROUPS_MAX = 500
 const GROUPS_CLAIM = 'groups'
+const VERIFIED_CLAIM = 'email_verified'
 
 /** Somebody who has logged in. */
 export interface Person {
@@ -51,17 +52,21 @@ export async function personOf(issuer: Issuer, token: string, accessToken?: stri
   const groupsClaim = issuer.groupsClaim || GROUPS_CLAIM
   const { keys, userInfo } = learnedOf(issuer)
   const signed = await verified(issuer, token, keys)
-  const has = (claim: string): boolean => claimOf(signed, claim) !== undefined
+  // Some issuers put an address into the token, and say only in UserInfo that it is verified.
+  const needsFlag = nameClaim === 'email' && issuer.trustsAddresses !== true
+  const has = (claim: string): boolean =>
+    claimOf(signed, claim) !== undefined && !(needsFlag && claim === nameClaim && signed[VERIFIED_CLAIM] === undefined)
   const info =
     (has(nameClaim) && has(groupsClaim)) || accessToken === undefined || signed.sub === undefined
       ? {}
       : await userInfo(token, signed.sub, accessToken)
-  if (typeof info === 'string' && !has(nameClaim))
+  if (typeof info === 'string' && claimOf(signed, nameClaim) === undefined)
     throw refused(`its ID token has no ${nameClaim}, and UserInfo of ${issuer.url} failed: ${info}`)
   // Without UserInfo, somebody whose token has a name keeps the roles of that name.
-  const sourceOf = (claim: string): Claims => (has(claim) || typeof info === 'string' ? signed : info)
+  const sourceOf = (claim: string): Claims =>
+    has(claim) || typeof info === 'string' || claimOf(info, claim) === undefined ? signed : info
   const groups = [claimOf(sourceOf(groupsClaim), groupsClaim)].flat().filter((group) => typeof group === 'string')
-  return { name: nameIn(sourceOf(nameClaim), nameClaim), groups: groups.slice(0, GROUPS_MAX) }
+  return { name: nameIn(sourceOf(nameClaim), issuer), groups: groups.slice(0, GROUPS_MAX) }
 }
 
 async function verified({ url, clientId }: Issuer, token: string, keys: JWTVerifyGetKey): Promise<JWTPayload> {
@@ -81,12 +86,17 @@ async function verified({ url, clientId }: Issuer, token: string, keys: JWTVerif
   }
 }
 
-function nameIn(claims: Claims, nameClaim: string): string {
+function nameIn(claims: Claims, { nameClaim, trustsAddresses }: Issuer): string {
   const name = claimOf(claims, nameClaim)
   if (typeof name !== 'string' || name === '') throw refused(`it does not name a person: there is no ${nameClaim}`)
   // Some issuers let people enter any address. Some send this flag as a string.
-  if (nameClaim === 'email' && String(claims['email_verified']) === 'false') throw refused(`${name} is not verified`)
-  return name
+  const flag = claims[VERIFIED_CLAIM]
+  if (nameClaim !== 'email' || String(flag) === 'true' || (flag === undefined && trustsAddresses === true)) return name
+  if (flag !== undefined) throw refused(`${name} is not verified`)
+  throw refused(
+    `the issuer does not say that ${name} is verified. Let it send ${VERIFIED_CLAIM}, or ask a security officer to ` +
+      'repeat `meridian access issuer` with --name-claim or --trust-addresses',
+  )
 }
 
 /** The claim of this name, else the one at this path: `realm_access.roles`. Names that are URLs have dots too. */

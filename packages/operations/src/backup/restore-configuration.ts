@@ -114,6 +114,7 @@ function roleCommands({ roles, issuer, secondPerson, grants }: AccessRecord): re
             '--name-claim',
             issuer.nameClaim,
             ...groups,
+            ...(issuer.trustsAddresses === true ? ['--trust-addresses'] : []),
           ),
         ]),
     ...(secondPerson ? [] : [command('access', 'second-person', 'off')]),

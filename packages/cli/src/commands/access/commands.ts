@@ -218,6 +218,7 @@ interface IssuerOptions {
   readonly clientId: string
   readonly nameClaim?: string
   readonly groupsClaim?: string
+  readonly trustAddresses?: boolean
   readonly delete?: boolean
 }
 
@@ -237,20 +238,21 @@ function addIssuer(group: Command): void {
       '--groups-claim <claim>',
       'the claim with the groups, or a path such as realm_access.roles (default: groups)',
     )
+    .option('--trust-addresses', 'accept an email without email_verified; only if nobody can choose their own there')
     .option('--delete', 'from now on only certificates count')
     .action((url: string | undefined, options: IssuerOptions, self: Command) => {
       if ((url === undefined) !== (options.delete ?? false)) {
         throw new MeridianError('INVALID_ARGUMENT', 'pass either the address of an issuer or --delete')
       }
-      const { clientId, groupsClaim = '' } = options
+      const { clientId, groupsClaim = '', trustAddresses: trustsAddresses = false } = options
       return calling(self, async (server, { terminal }) => {
         const present = async () => (await server.getIdentity({})).issuer
         const nameClaim = options.nameClaim ?? defaultNameClaim(url ?? '', await present())
-        await server.setIssuer({ url: url ?? '', clientId, nameClaim, groupsClaim })
-        if (url !== undefined && groupsClaim !== '' && (await present())?.groupsClaim !== groupsClaim) {
+        await server.setIssuer({ url: url ?? '', clientId, nameClaim, groupsClaim, trustsAddresses })
+        if (url !== undefined && trustsAddresses && (await present())?.trustsAddresses !== true) {
           throw new MeridianError(
             'VERSION_MISMATCH',
-            'the issuer is set, but this server does not know --groups-claim: finish the upgrade, and run the command again',
+            'the issuer is set, but this server does not know --trust-addresses: finish the upgrade, and run the command again',
           )
         }
         terminal.show(

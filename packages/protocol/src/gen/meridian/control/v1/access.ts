@@ -61,6 +61,8 @@ export interface Issuer {
   keys: string;
   /** The claim with the groups of a person. Empty: "groups". */
   groupsClaim: string;
+  /** An address counts although the issuer does not say that it has verified it. */
+  trustsAddresses: boolean;
 }
 
 export interface Grant {
@@ -113,6 +115,8 @@ export interface SetIssuerRequest {
   nameClaim: string;
   /** Empty: "groups". Older servers ignore it; GetIdentity shows what is stored. */
   groupsClaim: string;
+  /** Let an address count without `email_verified`. Only for an issuer at which nobody can choose their own. */
+  trustsAddresses: boolean;
 }
 
 export interface SetIssuerResponse {
@@ -485,7 +489,7 @@ export const GetAccessResponse: MessageFns<GetAccessResponse> = {
 };
 
 function createBaseIssuer(): Issuer {
-  return { url: "", clientId: "", nameClaim: "", keys: "", groupsClaim: "" };
+  return { url: "", clientId: "", nameClaim: "", keys: "", groupsClaim: "", trustsAddresses: false };
 }
 
 export const Issuer: MessageFns<Issuer> = {
@@ -504,6 +508,9 @@ export const Issuer: MessageFns<Issuer> = {
     }
     if (message.groupsClaim !== "") {
       writer.uint32(42).string(message.groupsClaim);
+    }
+    if (message.trustsAddresses !== false) {
+      writer.uint32(48).bool(message.trustsAddresses);
     }
     return writer;
   },
@@ -559,6 +566,14 @@ export const Issuer: MessageFns<Issuer> = {
             }
 
             message.groupsClaim = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.trustsAddresses = reader.bool();
             continue;
           }
         }
@@ -1020,7 +1035,7 @@ export const SetRoleResponse: MessageFns<SetRoleResponse> = {
 };
 
 function createBaseSetIssuerRequest(): SetIssuerRequest {
-  return { url: "", clientId: "", nameClaim: "", groupsClaim: "" };
+  return { url: "", clientId: "", nameClaim: "", groupsClaim: "", trustsAddresses: false };
 }
 
 export const SetIssuerRequest: MessageFns<SetIssuerRequest> = {
@@ -1036,6 +1051,9 @@ export const SetIssuerRequest: MessageFns<SetIssuerRequest> = {
     }
     if (message.groupsClaim !== "") {
       writer.uint32(34).string(message.groupsClaim);
+    }
+    if (message.trustsAddresses !== false) {
+      writer.uint32(40).bool(message.trustsAddresses);
     }
     return writer;
   },
@@ -1083,6 +1101,14 @@ export const SetIssuerRequest: MessageFns<SetIssuerRequest> = {
             }
 
             message.groupsClaim = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.trustsAddresses = reader.bool();
             continue;
           }
         }
