@@ -330,6 +330,9 @@ it('no log, record or support bundle has the password', async () => {
   const [us = expect.unreachable()] = cluster.sites
   const bundle = join(dataDir, 'bundle.tar.gz')
   await cluster.command(`support-bundle ${us.id} --out ${bundle}`)
+  await cluster.command(`audit export ${dataDir}/exported`)
+  const readable = spawnSync('find', [bundle, `${dataDir}/exported`, '-perm', '/077'], { encoding: 'utf8' })
+  expect(readable).toMatchObject({ status: 0, stdout: '' })
   expect(execFileSync('tar', ['-xzvf', bundle, '-C', dataDir], { encoding: 'utf8' })).toMatch(/logs\/\S+-agent\.log/)
   // The stores and logs of all processes are here. Only PostgreSQL's own data may have it, in the subscriptions.
   const grep = ['-rlF', '-f', 'postgres/password', '.']

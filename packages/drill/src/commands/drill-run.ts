@@ -148,7 +148,8 @@ async function reportFolder(out: string, { name }: Drill, now: Date): Promise<st
     const folder = number === 1 ? base : `${base}-${number}`
     try {
       await makeFolder(out)
-      await mkdir(folder)
+      // The logs of a deployment's drill name its tenants.
+      await mkdir(folder, { mode: 0o700 })
       return folder
     } catch (cause) {
       if (codeOf(cause) === 'EEXIST') continue

@@ -117,8 +117,8 @@ function addVerify(group: Command, open: OpenBucket): void {
         () => verdict,
         () => verifiedLines(verdict, context.terminal.layout),
       )
-      const { findings, unchecked, silent } = verdict
-      if (findings.length + unchecked.length + silent.length > 0) context.exitWith(EXIT_CODES.findings)
+      const { findings, unchecked, silent, gaps } = verdict
+      if ([findings, unchecked, silent, gaps].some(({ length }) => length > 0)) context.exitWith(EXIT_CODES.findings)
     })
   withExamples(command, 'meridian audit verify', 'meridian audit verify /backup/audit-2026-12 --ca old-root.crt')
 }

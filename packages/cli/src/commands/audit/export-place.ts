@@ -1,5 +1,6 @@
-import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { makeFolder, PRIVATE_FILE } from '@meridian/deploy'
 import { readFileUpTo } from '@meridian/loop'
 import { codeOf } from '@meridian/topology'
 import type { CommandContext } from '../../program/program.ts'
@@ -19,11 +20,11 @@ export type OpenBucket = (text: string, context: CommandContext) => Promise<Expo
 export const exportFolder = (name: string): ExportPlace => ({
   name,
   put: async (file, content) => {
-    await mkdir(name, { recursive: true })
+    await makeFolder(name)
     // A full disk must not leave a part of a log under the name of the whole.
     const draft = join(name, `${file}.draft`)
     try {
-      await writeFile(draft, content, { flush: true })
+      await writeFile(draft, content, { mode: PRIVATE_FILE, flush: true })
       await rename(draft, join(name, file))
     } catch (error) {
       await rm(draft, { force: true }).catch(() => {})

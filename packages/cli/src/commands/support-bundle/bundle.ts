@@ -16,6 +16,8 @@ import {
   hostPort,
   loadRegionFolder,
   logFolder,
+  PRIVATE_FILE,
+  replaceFile,
   serversOfRegion,
   splitHostPort,
 } from '@meridian/deploy'
@@ -121,6 +123,8 @@ export async function writeSupportBundle(options: SupportBundleOptions): Promise
       ),
     ])
     signal.throwIfAborted()
+    // tar keeps the mode of a file that exists. The logs and answers name tenants.
+    await replaceFile(out, '', PRIVATE_FILE)
     await run('tar', ['-czf', out, '-C', scratch, name], { signal }).catch((error: unknown) => {
       if (codeOf(error) !== 'ENOENT') throw error
       throw new MeridianError('TOOL_MISSING', 'there is no tar on this machine', { cause: error })

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { replaceFile } from '@meridian/deploy'
+import { PRIVATE_FILE, replaceFile } from '@meridian/deploy'
 import { EXIT_CODES, TenantTaxServiceDefinition } from '@meridian/protocol'
 import { durationMs, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
@@ -69,7 +69,7 @@ async function show(
   const { tenantTaxJson, tenantTaxLines } = await import('./print-tenants.ts')
   if (html !== undefined) {
     const { tenantTaxPage } = await import('./tenants-page.ts')
-    await replaceFile(html, tenantTaxPage(keyspace, answer)).catch((cause: unknown) => {
+    await replaceFile(html, tenantTaxPage(keyspace, answer), PRIVATE_FILE).catch((cause: unknown) => {
       throw new MeridianError('INVALID_ARGUMENT', `--html: cannot write ${html}: ${messageOf(cause)}`, { cause })
     })
   }

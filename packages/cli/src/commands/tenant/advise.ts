@@ -1,6 +1,6 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { replaceFile } from '@meridian/deploy'
+import { PRIVATE_FILE, replaceFile } from '@meridian/deploy'
 import { AdviceServiceDefinition, EXIT_CODES } from '@meridian/protocol'
 import { keyspaceName, MeridianError, messageOf, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
@@ -80,7 +80,7 @@ async function advise(
     throw new MeridianError('VERSION_MISMATCH', 'the server runs an older release, which cannot balance. Upgrade it')
   // Also without moves, so that no earlier plan stays.
   if (out !== undefined)
-    await replaceFile(out, planFile(advice.moves, balance === '')).catch((cause: unknown) => {
+    await replaceFile(out, planFile(advice.moves, balance === ''), PRIVATE_FILE).catch((cause: unknown) => {
       throw new MeridianError('INVALID_ARGUMENT', `--out: cannot write ${out}: ${messageOf(cause)}`, { cause })
     })
   const { adviceJson, adviceLines } = await import('./print-advice.ts')
