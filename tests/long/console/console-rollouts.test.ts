@@ -106,7 +106,7 @@ describeInChromium('rollouts in the console', () => {
       expect(await viewer.page.getByRole('button', { name }).getAttribute('aria-disabled')).toBe('true')
     const status = await viewer.page.evaluate(async (path) => {
       const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
-      return (await fetch(path, request)).status
+      return (await fetch(localStorage.relay + path, request)).status
     }, `/v1/rollouts/${CHECKOUT}:rollback`)
     expect(status).toBe(403)
     await reaches(CHECKOUT, { state: 'halted' })

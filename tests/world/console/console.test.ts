@@ -120,7 +120,7 @@ describeInChromium('the console in Chromium', () => {
     const status = await page.evaluate(async () => {
       const request = { method: 'POST', headers: { 'content-type': 'application/json' } }
       const body = '{"key": "FR", "target": "us-east"}'
-      return (await fetch('/v1/keyspaces/cities/ranges:transfer', { ...request, body })).status
+      return (await fetch(`${localStorage.relay}/v1/keyspaces/cities/ranges:transfer`, { ...request, body })).status
     })
     expect(status).toBe(403)
   })

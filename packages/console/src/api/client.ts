@@ -5,7 +5,17 @@ import type { components, paths } from './schema.d.ts'
 
 export type Schemas = components['schemas']
 
-export const api = createClient<paths>()
+// `meridian console` hands over the key of its session. Unlike a cookie, the storage belongs to this port alone.
+const given = /^#key=([\w-]+)$/.exec(location.hash)?.[1]
+if (given !== undefined) {
+  localStorage.setItem('relay', `/${given}`)
+  history.replaceState(null, '', location.pathname)
+}
+
+/** What precedes the path of each call. */
+export const API_BASE = localStorage.getItem('relay') ?? ''
+
+export const api = createClient<paths>({ baseUrl: API_BASE })
 
 /** The server does not know who calls. */
 export const needsSignIn = signal(false)

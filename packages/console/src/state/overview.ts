@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import { answer, api, needsSignIn } from '../api/client.ts'
+import { answer, api, API_BASE, needsSignIn } from '../api/client.ts'
 import type { Schemas } from '../api/client.ts'
 import { problemOf } from '../api/problem.ts'
 import type { Problem } from '../api/problem.ts'
@@ -41,7 +41,7 @@ function take(sent: { readonly overview?: Overview }): void {
 
 /** Resolves when the stream ends or falls silent, or the tab is hidden: a browser has only six connections to a server. */
 async function listen(): Promise<void> {
-  const source = new EventSource('/v1/overview:watch')
+  const source = new EventSource(`${API_BASE}/v1/overview:watch`)
   const { promise, resolve } = Promise.withResolvers<void>()
   const end = (): void => resolve()
   let silence = setTimeout(end, SILENCE_MS)

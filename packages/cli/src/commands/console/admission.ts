@@ -23,11 +23,11 @@ export class Admission {
     return `http://127.0.0.1:${this.#port}/open?secret=${this.#secret}`
   }
 
-  /** @returns the value of `Set-Cookie`, if the secret is that of the present link. There is a new link then. */
+  /** @returns the key of the session, if the secret is that of the present link. There is a new link then. */
   redeem(secret: string): string | undefined {
     if (!isSame(secret, this.#secret)) return undefined
     this.#secret = newSecret()
-    return `${this.#cookieName}=${this.#session}; Path=/; HttpOnly; SameSite=Strict`
+    return this.#session
   }
 
   /** False if the name of another site leads here (DNS rebinding). */
@@ -35,16 +35,17 @@ export class Admission {
     return host === `127.0.0.1:${this.#port}` || host === `localhost:${this.#port}`
   }
 
-  /** Browsers send the cookie for pages of other ports too, so it does not tell who asks. */
   isFromOwnPage({ host, origin, 'sec-fetch-site': site = 'none' }: IncomingHttpHeaders): boolean {
     return (origin === undefined || origin === `http://${host}`) && (site === 'none' || site === 'same-origin')
   }
 
-  hasSession({ cookie = '' }: IncomingHttpHeaders): boolean {
-    return cookie.split(';').some((each) => isSame(each.trim(), `${this.#cookieName}=${this.#session}`))
-  }
-
-  get #cookieName(): string {
-    return `meridian-console-${this.#port}`
+  /**
+   * A call carries the key before its path, because a browser would send a cookie to every port of 127.0.0.1.
+   *
+   * @returns the path without the key; undefined if it lacks the right one
+   */
+  admitted(path: string): string | undefined {
+    const [, key = '', rest] = /^\/([^/]*)(\/.*)$/.exec(path) ?? []
+    return isSame(key, this.#session) ? rest : undefined
   }
 }

@@ -56,24 +56,34 @@ async function open(stack) {
   const clock = new ManualClock()
   const onLink = (link) => links.push(link)
   stack.use(await startRelay({ servers: [a.api, b.api], port: 0, clock, signal, onLink, onServer: () => {} }))
-  const [cookie] = (await fetch(links[0], { redirect: 'manual' })).headers.get('set-cookie').split(';')
-  const call = (path, init = {}) => fetch(new URL(path, links[0]), { ...init, headers: { cookie, ...init.headers } })
-  return { a, b, clock, links, cookie, call }
+  const { headers } = await fetch(links[0], { redirect: 'manual' })
+  expect(headers.has('set-cookie')).toBe(false)
+  const [, key] = headers.get('location').split('#key=')
+  const call = (path, init = {}) => fetch(new URL(`/${key}${path}`, links[0]), init)
+  return { a, b, clock, links, key, call }
 }
 
 it('admits a browser once for each link, and no page of another origin', async () => {
   await using stack = new AsyncDisposableStack()
-  const { a, links, cookie, call } = await open(stack)
+  const { a, links, key, call } = await open(stack)
   expect((await fetch(links[0], { redirect: 'manual' })).status).toBe(401)
   expect((await fetch(links[1], { redirect: 'manual' })).status).toBe(303)
-  expect((await call('/v1/x', { headers: { cookie: '' } })).status).toBe(401)
+  for (const path of ['/v1/x', '/wrong/v1/x', '/console/../v1/x', '/console/%2e%2e/v1/x']) {
+    const [answer] = await once(get({ host: '127.0.0.1', port: new URL(links[0]).port, path }), 'response')
+    expect(answer.resume().statusCode).toBe(401)
+  }
   expect((await call('/v1/x', { method: 'POST', headers: { origin: 'http://127.0.0.1:1' } })).status).toBe(403)
   expect((await call('/v1/x', { headers: { 'sec-fetch-site': 'same-site' } })).status).toBe(403)
-  const rebound = get(new URL('/v1/x', links[0]), { headers: { cookie, host: 'example.org' } })
+  const rebound = get(new URL(`/${key}/v1/x`, links[0]), { headers: { host: 'example.org' } })
   expect((await once(rebound, 'response'))[0].resume().statusCode).toBe(403)
   expect(a.seen).toEqual([])
 
-  const headers = { origin: new URL(links[0]).origin, authorization: 'Bearer x', 'meridian-reason': 'why' }
+  const headers = {
+    origin: new URL(links[0]).origin,
+    authorization: 'Bearer x',
+    cookie: 'a=b',
+    'meridian-reason': 'why',
+  }
   await call('/v1/x', { method: 'POST', body: '{}', headers })
   expect(a.seen).toMatchObject([{ body: '{}', headers: { 'meridian-reason': 'why', host: a.api.address } }])
   for (const name of ['cookie', 'origin', 'authorization']) expect(a.seen[0].headers).not.toHaveProperty(name)

@@ -1,5 +1,5 @@
 // The local HTTP proxy of `meridian console`. It passes a browser's requests to a region server, with the certificate or login
-// of the command line. A browser is admitted by a single-use link, which gives it a session cookie. The relay switches to
+// of the command line. A browser is admitted by a single-use link, which gives its page a key. The relay switches to
 // another server when its own stops answering, or is cut off, which means that it cannot reach the global tier.
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -60,18 +60,22 @@ export async function startRelay(options: RelayOptions): Promise<AsyncDisposable
     // origin.
     if (asked === null || !url.startsWith('/') || !admission.isOwnHost(headers) || !admission.isFromOwnPage(headers))
       return refuse(request, response, 403, 'Pages of other origins are refused. Enter the address in the browser.')
-    // This is the single-use link. Its secret is exchanged for the session cookie, and a link with a new secret is announced.
+    // This is the single-use link. Its secret is exchanged for the key, and a link with a new secret is announced.
     if (asked.pathname === '/open' && method === 'GET') {
-      const cookie = admission.redeem(asked.searchParams.get('secret') ?? '')
-      if (cookie !== undefined) options.onLink(admission.link)
-      else if (!admission.hasSession(headers)) return refuse(request, response, 401, NO_SESSION)
-      return void response.writeHead(303, { location: '/console/', ...(cookie && { 'set-cookie': cookie }) }).end()
+      const key = admission.redeem(asked.searchParams.get('secret') ?? '')
+      if (key === undefined) return refuse(request, response, 401, NO_SESSION)
+      options.onLink(admission.link)
+      return void response.writeHead(303, { location: `/console/#key=${key}` }).end()
     }
-    if (!admission.hasSession(headers)) return refuse(request, response, 401, NO_SESSION)
+    if (asked.pathname === '/') return void response.writeHead(303, { location: '/console/' }).end()
+    // Every server gives the files of the console to anybody.
+    const isFile = method === 'GET' && asked.pathname.startsWith('/console/')
+    const path = isFile ? asked.pathname : admission.admitted(asked.pathname)
+    if (path === undefined) return refuse(request, response, 401, NO_SESSION)
     // Tell the page to offer no login, because requests have the identity of the command line.
     if (asked.pathname === '/console/session')
       return void response.writeHead(200, JSON_TYPE).end('{"canLogIn":false,"isLoggedIn":false,"isRelayed":true}')
-    upstream.pass(request, response).catch((error: unknown) => {
+    upstream.pass(request, path + asked.search, response).catch((error: unknown) => {
       if (response.headersSent) response.destroy()
       else refuse(request, response, isMeridianError(error, 'FORBIDDEN') ? 401 : 503, messageOf(error))
     })
@@ -97,7 +101,7 @@ export async function startRelay(options: RelayOptions): Promise<AsyncDisposable
 const JSON_TYPE = { 'content-type': 'application/json' }
 
 function refuse({ url = '' }: IncomingMessage, response: ServerResponse, status: number, detail: string): void {
-  const isApi = url.startsWith('/v1/')
+  const isApi = url.includes('/v1/')
   const type = isApi ? 'application/problem+json' : 'text/plain; charset=utf-8'
   const [title, code] = status === 503 ? ['No answer', 'UNAVAILABLE'] : ['Refused', 'FORBIDDEN']
   response.writeHead(status, { 'content-type': type, 'x-content-type-options': 'nosniff' })
@@ -171,8 +175,8 @@ class Upstream {
   }
 
   /** A read is tried at a second server. A change is not, because the first may have made it. */
-  async pass(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { method = 'GET', url: path = '/' } = request
+  async pass(request: IncomingMessage, path: string, response: ServerResponse): Promise<void> {
+    const { method = 'GET' } = request
     const isRead = method === 'GET' || method === 'HEAD'
     // Aborted if the browser disconnects before it has the whole response.
     const gone = new AbortController()
