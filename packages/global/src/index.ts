@@ -40,6 +40,7 @@ export type { JournalEntry, TakeoverEntry, TransferEntry } from './journal/journ
 export { LeaderPlacer } from './leader-placement/leader-placer.ts'
 export { forgetOpenings } from './ownership/openings.ts'
 export type { OperationMeter } from './ownership/operation-meter.ts'
+export { unlessRepeated } from './ownership/operation-record.ts'
 export { OPERATION_KEPT_MS, runJanitor } from './journal/operation-janitor.ts'
 export { ownPage } from './ownership/shard-bounds.ts'
 export type { BoundsParts } from './ownership/shard-bounds.ts'

@@ -123,6 +123,8 @@ test('webhooks are signed, retried in order, follow no redirect, and do not wait
   for (const hidden of [secret, second, third, 'hidden-key']) expect(read).not.toContain(hidden)
   for (const name of ['good', 'hanging', 'moved'])
     expect(await json(`webhooks remove ${name}`)).toMatchObject({ removed: true })
+  const late = await json(`webhooks set good ${good.url} --type rollout.* --operation first`)
+  expect(late).toMatchObject({ error: { code: 'OPERATION_REUSED' } })
   expect([...region.fatal, ...region.errors]).toEqual([])
 }, 120_000)
 

@@ -53,7 +53,7 @@ test('/readyz and the metrics show a pause of takeovers while it lasts, and the 
   }
   const gauge = async () => /^meridian_takeovers_paused\S* (\d)$/m.exec((await get('/metrics')).body)?.[1]
   expect(await gauge()).toBe('0')
-  expect(await json('takeovers pause --for 1h --reason cables')).toMatchObject({ exit: 0 })
+  expect(await json('takeovers pause --for 1h --reason cables --operation once')).toMatchObject({ exit: 0 })
   await expect.poll(gauge, PATIENCE).toBe('1')
   await expect
     .poll(() => get('/readyz'), PATIENCE)
@@ -61,4 +61,6 @@ test('/readyz and the metrics show a pause of takeovers while it lasts, and the 
   expect(await json('takeovers resume')).toMatchObject({ exit: 0 })
   await expect.poll(gauge, PATIENCE).toBe('0')
   expect((await get('/readyz')).body).not.toContain('cables')
+  await json('takeovers pause --for 1h --reason cables --operation once')
+  expect(JSON.stringify(await json('takeovers status'))).not.toContain('cables')
 })

@@ -4,7 +4,13 @@ import { evacuationKey, journalKey, operationId, operationKey, regionId, STAMP_K
 import { expect, it, vi } from 'vitest'
 import { encodeJournal, takeoverKey, takeoverOperation } from './journal.ts'
 import type { TakeoverPhase } from './journal.ts'
-import { JOURNAL_KEPT_MAX, JOURNAL_KEPT_MS, OPERATION_KEPT_MS, sweepOperations } from './operation-janitor.ts'
+import {
+  ASKED_BYTES_MAX,
+  JOURNAL_KEPT_MAX,
+  JOURNAL_KEPT_MS,
+  OPERATION_KEPT_MS,
+  sweepOperations,
+} from './operation-janitor.ts'
 import { encodeEvacuation } from '../evacuation/evacuation-record.ts'
 import { encodeOperation } from '../ownership/operation-record.ts'
 import { evacuationWorld } from '../../test/evacuation-world.ts'
@@ -23,8 +29,8 @@ it('outcomes are deleted after an hour and ended journal entries after a month; 
     const value = encodeJournal({ kind: 'takeover', ...facts, ...rest })
     return { kind: 'put', key: takeoverKey(region, term), value } as const
   }
-  const outcome = (id: string, agoMs: number) => {
-    const value = encodeOperation({ fingerprint: 'f', wallMs: nowMs - agoMs, ranges: [] })
+  const outcome = (id: string, agoMs: number, isAsked?: true, fingerprint = 'f') => {
+    const value = encodeOperation({ fingerprint, wallMs: nowMs - agoMs, ranges: [], isAsked })
     return { kind: 'put', key: operationKey(operationId(id)), value } as const
   }
   const old = JOURNAL_KEPT_MS + 1
@@ -35,16 +41,25 @@ it('outcomes are deleted after an hour and ended journal entries after a month; 
     takeover(4n, 'braked', old),
     outcome('old', OPERATION_KEPT_MS + 1),
     outcome('new', 1000),
+    outcome('asked', JOURNAL_KEPT_MS - 1, true),
+    outcome('asked-long-ago', old, true),
     { kind: 'put', key: '/op/newer', value: Buffer.from('{"later":1}') } as const,
     { kind: 'put', key: '/journal/newer', value: Buffer.from('{"later":1}') } as const,
     { kind: 'put', key: STAMP_KEY, value: Buffer.from(formatTimestamp({ wallMs: nowMs, counter: 0, origin: 'a' })) },
   ] as const
   await s.store.txn({ guards: [], operations }, s.signal)
-  expect(await sweepOperations(s.store, s.signal)).toBe(2)
+  expect(await sweepOperations(s.store, s.signal)).toBe(3)
   const keys = async (prefix: string) => (await s.store.list(prefix)).records.map(({ key }) => key)
   const kept = [2n, 3n, 4n].map((term) => takeoverKey(regionId('us-east'), term))
   expect(await keys(journalKey('' as never))).toEqual(['/journal/newer', ...kept])
-  expect(await keys('/op/')).toEqual(['/op/new', '/op/newer'])
+  expect(await keys('/op/')).toEqual(['/op/asked', '/op/new', '/op/newer'])
+
+  for (let at = 0; at < 16; at += 1) {
+    const large = outcome(`large-${at}`, OPERATION_KEPT_MS + 1 + at, true, 'f'.repeat(ASKED_BYTES_MAX / 16))
+    await s.store.txn({ guards: [], operations: [large] }, s.signal)
+  }
+  expect(await sweepOperations(s.store, s.signal)).toBe(2)
+  expect(await keys('/op/')).not.toContain('/op/large-15')
 
   const many = Array.from({ length: JOURNAL_KEPT_MAX }, (_, at) => takeover(BigInt(at + 10), 'done', 2000 + at))
   for (let at = 0; at < many.length; at += 100) {

@@ -17,16 +17,18 @@ import { decodeJournal, hasEnded } from './journal.ts'
 import { decodeOperation } from '../ownership/operation-record.ts'
 
 /**
- * How long a repeated call is recognised, ms. A later retry may be executed again or refused. The stamps of G count, not
- * the clock of a server: a clock that is ahead would delete new outcomes.
+ * How long every outcome is kept, ms. The stamps of G count, not the clock of a server: a clock that is ahead would delete
+ * new outcomes.
  */
 export const OPERATION_KEPT_MS = 60 * 60 * 1000
-/** How long ended entries of the journal are kept, ms. */
+/** How long ended entries of the journal, and the outcomes of requests, are kept, ms. */
 export const JOURNAL_KEPT_MS = 30 * 24 * 60 * 60 * 1000
 /** Most ended entries that are kept, of about 400 bytes each. The oldest are deleted first. */
 export const JOURNAL_KEPT_MAX = 2000
 /** Most ended jobs that are kept. They count apart, so that a large evacuation does not push them out. */
 export const JOBS_KEPT_MAX = 200
+/** Room for the older outcomes of requests: about 10,000 changes of one range. The oldest are deleted first. */
+export const ASKED_BYTES_MAX = 8 * 1024 * 1024
 const SWEEP_EVERY_MS = 5 * 60 * 1000
 /** A move of 5,000 tenants leaves 20,000 records. Decoding them in one turn of the event loop would delay renewals. */
 const BYTES_PER_TURN = 256 * 1024
@@ -79,11 +81,23 @@ export async function sweepOperations(store: Store, signal: AbortSignal): Promis
       .toSorted((a, b) => b.atMs - a.atMs)
       .filter(({ atMs }, place) => place >= keptMax || atMs < wallMs - JOURNAL_KEPT_MS)
       .map(({ record }) => record)
+  const outcomes = await inTurns(operations?.records ?? [], (record) => {
+    const outcome = unreadable.read(record.key, record.value, decodeOperation)
+    if (outcome === undefined || outcome.wallMs >= wallMs - OPERATION_KEPT_MS) return []
+    return [
+      {
+        record,
+        atMs: outcome.wallMs,
+        isWanted: outcome.isAsked === true && outcome.wallMs >= wallMs - JOURNAL_KEPT_MS,
+      },
+    ]
+  })
+  let room = ASKED_BYTES_MAX
   const old = [
-    ...(await inTurns(operations?.records ?? [], (record) => {
-      const operation = unreadable.read(record.key, record.value, decodeOperation)
-      return operation !== undefined && operation.wallMs < wallMs - OPERATION_KEPT_MS ? [record] : []
-    })),
+    ...outcomes
+      .toSorted((a, b) => b.atMs - a.atMs)
+      .filter(({ record, isWanted }) => !isWanted || (room -= record.value.length) < 0)
+      .map(({ record }) => record),
     ...beyond(JOURNAL_KEPT_MAX, ended),
     ...beyond(JOBS_KEPT_MAX, endedJobs),
     ...regions

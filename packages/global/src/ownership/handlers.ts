@@ -44,6 +44,7 @@ import { decodeRegionLease } from '../region-lease/region-lease.ts'
 import { askedMaxLag, bounded, knownRegion } from '../request-checks.ts'
 import { checkedRule } from '../residency/handlers.ts'
 import { keepOpening } from './openings.ts'
+import { ASKED } from './ownership-service.ts'
 import type { Company, OwnershipService } from './ownership-service.ts'
 import { checkPeers, checkPoolIn, checkRangeCan, rangeCan } from './pool-checks.ts'
 import { mutateOrPreview } from './preview.ts'
@@ -199,7 +200,10 @@ export function ownershipHandlers(
       const company = isDone ? undefined : checkLost(server, range)
       if (request.dryRun) return { ranges: [toWireRange(range)], revision: server.globalView.revision }
       const command = { kind: 'mark-lost', keyspace, start: range.start } as const
-      const { ranges, revision } = await server.ownership.mutate(operation, command, call.signal, company)
+      const { ranges, revision } = await server.ownership.mutate(operation, command, call.signal, {
+        ...ASKED,
+        ...company,
+      })
       return { ranges: ranges.map(toWireRange), revision }
     },
 
@@ -284,7 +288,7 @@ export async function splitShard(
     return { ranges: [toWireRange(found.range)], revision: globalView.revision, shardId, parts: [] }
   const command = { kind: 'split', keyspace, at: [key] } as const
   const { ranges, revision } = await ownership
-    .mutate(operationId(operation), command, signal, company)
+    .mutate(operationId(operation), command, signal, { ...ASKED, ...company })
     .catch((error: unknown) => {
       if (isMeridianError(error, 'RANGE_EMPTY')) find()
       throw error

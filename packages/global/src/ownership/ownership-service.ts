@@ -40,7 +40,8 @@ import { resentTxn } from './resent-txn.ts'
 import type { LeaderChanges } from './resent-txn.ts'
 import { heirsOf, schemaRefusal, unfinishedObstacle } from './schema-guard.ts'
 import type { HeirObjection } from './schema-guard.ts'
-import { decodeOperation, encodeOperation, fingerprintOf } from './operation-record.ts'
+import { encodeOperation, fingerprintOf, repeatedOutcome } from './operation-record.ts'
+import type { OperationRecord } from './operation-record.ts'
 
 /** How often one mutation is decided again because another one came first. */
 const ATTEMPTS_MAX = 16
@@ -79,6 +80,8 @@ export interface Company {
   readonly via?: Pick<Store, 'txn'>
   /** Refuses by throwing. It runs before each decision, so it sees the ranges that the commit compares. */
   readonly check?: () => void
+  /** See `OperationRecord`. */
+  readonly isAsked?: true
 }
 
 export type RevisionGuard = Extract<Guard, { kind: 'mod-revision' | 'create-revision' }>
@@ -95,6 +98,9 @@ export const ALONE: Company = {
   operations: () => [],
   refusal: (key) => new MeridianError('INTERNAL', `assertion: an unexpected comparison of ${key}`),
 }
+
+/** For the request of a person or an application. */
+export const ASKED: Company = { ...ALONE, isAsked: true }
 
 function objectionOf({ check }: Company): OwnershipDecision | undefined {
   try {
@@ -323,7 +329,7 @@ export class OwnershipService {
     const { store, log, leaderChanges = unseen } = this.#options
     const guards = [...own, ...company.guards, ...(claim ? [claim.guard] : [])]
     const operations = [
-      ...this.#operations(operation, fingerprint, stamp, decision),
+      ...this.#operations(operation, { fingerprint, wallMs: stamp.wallMs, isAsked: company.isAsked }, decision),
       ...(claim ? [claim.put] : []),
       ...company.operations(decision),
     ]
@@ -371,7 +377,7 @@ export class OwnershipService {
     return [{ kind: 'create-revision', key: operationKey(operation), equals: NONE }, ...touched, ...created]
   }
 
-  #operations(operation: OperationId, fingerprint: string, stamp: Timestamp, decision: OwnershipChange): Operation[] {
+  #operations(operation: OperationId, record: Omit<OperationRecord, 'ranges'>, decision: OwnershipChange): Operation[] {
     const put = (key: string, value: Uint8Array | string): Operation => ({
       kind: 'put',
       key,
@@ -380,7 +386,7 @@ export class OwnershipService {
     const hold = holdAfter(decision)
     return [
       ...(hold === undefined ? [] : [put(budgetHoldKey(operation), encodeBudgetHold(hold))]),
-      put(operationKey(operation), encodeOperation({ fingerprint, wallMs: stamp.wallMs, ranges: decision.puts })),
+      put(operationKey(operation), encodeOperation({ ...record, ranges: decision.puts })),
       ...decision.removes.map((range): Operation => ({ kind: 'delete', key: rangeKey(range.keyspace, range.start) })),
       ...decision.puts.map((range) => put(rangeKey(range.keyspace, range.start), encodeRange(range))),
       ...[...(decision.openings ?? [])].map(([id, bounds]) => put(openingKey(id), encodeOpening(bounds))),
@@ -451,9 +457,5 @@ export function holds(guard: RevisionGuard, records: readonly StoreRecord[]): bo
 }
 
 function repeated(record: StoreRecord, operation: OperationId, fingerprint: string): OwnershipOutcome {
-  const done = decodeOperation(record.value)
-  if (done.fingerprint !== fingerprint) {
-    throw new MeridianError('OPERATION_REUSED', `operation id ${operation} was used before for another change`)
-  }
-  return { ranges: done.ranges, revision: record.modRevision }
+  return { ranges: repeatedOutcome(record.value, operation, fingerprint).ranges, revision: record.modRevision }
 }

@@ -20,6 +20,7 @@ import type { FailoverPolicy, KeyspaceName, OperationId, OwnershipCommand, Takeo
 import type { GlobalView } from '../global-view.ts'
 import { askedMaxLag } from '../request-checks.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
+import { ASKED } from './ownership-service.ts'
 import type { OwnershipService } from './ownership-service.ts'
 import { checkRangeCan } from './pool-checks.ts'
 import { mutateOrPreview } from './preview.ts'
@@ -83,7 +84,8 @@ async function setRemaining(
   signal: AbortSignal,
 ): Promise<void> {
   for (let [batch, last] = [2, changed]; last >= OWNERSHIP_BATCH_MAX; batch += 1)
-    last = (await ownership.mutate(operationId(`${operation.slice(-56)}:${batch}`), command, signal)).ranges.length
+    last = (await ownership.mutate(operationId(`${operation.slice(-56)}:${batch}`), command, signal, ASKED)).ranges
+      .length
 }
 
 /** Gives the owners a moment to shorten their leases. @returns the old budget for which takeovers still wait, or 0 */

@@ -2,7 +2,7 @@ import { ZERO_TIMESTAMP } from '@meridian/hlc'
 import { decideOwnership, MeridianError, NEXT_RANGE_ID_KEY, operationId, rangeId } from '@meridian/topology'
 import type { OwnershipCommand } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
-import { ALONE } from './ownership-service.ts'
+import { ASKED } from './ownership-service.ts'
 import type { OwnershipOutcome, OwnershipService } from './ownership-service.ts'
 
 export interface PreviewParts {
@@ -22,7 +22,7 @@ export async function mutateOrPreview(
   signal: AbortSignal,
   check = (): void => {},
 ): Promise<OwnershipOutcome> {
-  if (validateOnly !== true) return ownership.mutate(operationId(operation), command, signal, { ...ALONE, check })
+  if (validateOnly !== true) return ownership.mutate(operationId(operation), command, signal, { ...ASKED, check })
   await ownership.catchUp(signal)
   check()
   const next = view.record(NEXT_RANGE_ID_KEY)

@@ -18,6 +18,7 @@ import {
 } from '@meridian/topology'
 import type { OperationId, RangeDescriptor, RegionId, SetResidencyCommand } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
+import { ASKED } from '../ownership/ownership-service.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { knownRegion } from '../request-checks.ts'
 
@@ -84,7 +85,7 @@ async function change(
   const changed: RangeDescriptor[] = []
   // Each batch is decided anew, so it also finds the parts of a range that was split meanwhile.
   for (let batch = 1; ; batch += 1) {
-    const { ranges, revision } = await ownership.mutate(batchOperation(operation, batch), command, signal)
+    const { ranges, revision } = await ownership.mutate(batchOperation(operation, batch), command, signal, ASKED)
     changed.push(...ranges)
     if (ranges.length < OWNERSHIP_BATCH_MAX) return answer(changed, revision)
   }

@@ -2,7 +2,7 @@ import type { HybridClock } from '@meridian/hlc'
 import type { PauseTakeoversRequest, TakeoverPause, TakeoverServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import { StampedWriter } from '@meridian/store'
-import type { Operation, Store, TxnOutcome } from '@meridian/store'
+import type { Operation, Store, Txn, TxnOutcome } from '@meridian/store'
 import {
   checkClusterVersion,
   identityText,
@@ -12,6 +12,7 @@ import {
   wallMsIn,
 } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
+import { unlessRepeated } from '../ownership/operation-record.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { checkedReason } from '../request-checks.ts'
@@ -50,7 +51,9 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
       const operation = request.operation === '' ? undefined : operationId(request.operation)
       await server.ownership.catchUp(signal)
       const replaced = presentPause(server)
-      if (operation !== undefined && pauseOf(view)?.operation === operation) return { pause: replaced }
+      const asked = ['pause', reason, request.forMs, request.until]
+      const once = operation === undefined ? ALWAYS : await unlessRepeated(server, operation, asked, signal)
+      if (once === undefined) return { pause: replaced }
       const pause: PauseRecord = {
         reason,
         ...(caller !== undefined && { by: identityText(caller) }),
@@ -60,7 +63,7 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
       // Older servers would still take over.
       checkClusterVersion(view.clusterVersion, PAUSE_VERSION, 'to pause takeovers')
       if (!request.validateOnly) {
-        const txn = guarded(view, { kind: 'put', key: PAUSE_KEY, value: pauseCodec.encode(pause) })
+        const txn = guarded(view, { kind: 'put', key: PAUSE_KEY, value: pauseCodec.encode(pause) }, once)
         // With a stamp, so that a server with a wrong clock sets no end.
         await applied(view, await new StampedWriter(globalStore, hlc, 'global').commit(txn, undefined, signal), signal)
       }
@@ -88,9 +91,11 @@ export function presentPause(server: {
   return pause && toWirePause(pause, server.wallMs())
 }
 
-const guarded = (view: GlobalView, operation: Operation) => ({
-  guards: [asApplied(view, PAUSE_KEY)],
-  operations: [operation],
+const ALWAYS: Txn = { guards: [], operations: [] }
+
+const guarded = (view: GlobalView, operation: Operation, { guards, operations } = ALWAYS): Txn => ({
+  guards: [asApplied(view, PAUSE_KEY), ...guards],
+  operations: [operation, ...operations],
 })
 
 async function applied(view: GlobalView, outcome: TxnOutcome, signal: AbortSignal): Promise<void> {

@@ -8,6 +8,7 @@ import { remembered, toldOperation } from '../journal/handlers.ts'
 import type { JournalParts } from '../journal/handlers.ts'
 import { takeoverOperation } from '../journal/journal.ts'
 import { votersWithout } from '../membership/member-steps.ts'
+import { unlessRepeated } from '../ownership/operation-record.ts'
 import { checkedReason, knownRegion } from '../request-checks.ts'
 import { planWorldOf, shardsIn, toWirePlanned } from '../transfer/plan-request.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
@@ -24,7 +25,8 @@ export interface TakeoverParts extends JournalParts {
   readonly globalView: JournalParts['globalView'] & Pick<GlobalView, 'record'>
   readonly verbs: Pick<RegionVerbs, 'drain' | 'undrain' | 'planFailOver' | 'failOver' | 'liftBar'>
   readonly authority: Pick<Authority, 'regions' | 'forecast' | 'catchUp'>
-  readonly globalStore: Pick<Store, 'members'>
+  readonly globalStore: Pick<Store, 'members' | 'get'>
+  readonly wallMs: () => number
   readonly nodesOf: NodesOf
   readonly probes: RegionProbes
 }
@@ -38,7 +40,9 @@ export function takeoverHandlers(
   return {
     drainRegion: async (request, call) => {
       const server = parts()
-      await server.verbs.drain(knownRegion(server, request.region), operationId(request.operation), call.signal)
+      const [region, operation] = [knownRegion(server, request.region), operationId(request.operation)]
+      const once = await unlessRepeated(server, operation, ['drain', region], call.signal)
+      if (once !== undefined) await server.verbs.drain(region, operation, call.signal, once)
       return {}
     },
 

@@ -74,17 +74,19 @@ export class RegionVerbs {
   /**
    * From now on the region gets no ranges, and the leader of G moves away from it. The region keeps the ranges that it
    * owns.
+   *
+   * @param once see `unlessRepeated`
    */
-  async drain(region: RegionId, operation: OperationId, signal: AbortSignal): Promise<void> {
+  async drain(region: RegionId, operation: OperationId, signal: AbortSignal, once?: Txn): Promise<void> {
     const { view } = this.#options
     if (!view.regions.has(region)) throw new MeridianError('REGION_UNKNOWN', `no region ${region} is known`)
     const key = drainKey(region)
     const value = Buffer.from(JSON.stringify({ region, operation }))
     const txn: Txn = {
-      guards: [{ kind: 'create-revision', key, equals: NONE }],
-      operations: [{ kind: 'put', key, value }],
+      guards: [{ kind: 'create-revision', key, equals: NONE }, ...(once?.guards ?? [])],
+      operations: [{ kind: 'put', key, value }, ...(once?.operations ?? [])],
     }
-    // If this is refused, the region is drained already.
+    // If this is refused, the region is drained already, or was by this operation.
     await this.#writer.commit(txn, undefined, signal)
   }
 

@@ -1,5 +1,5 @@
 import { hash, randomUUID } from 'node:crypto'
-import { asApplied } from '@meridian/global'
+import { asApplied, unlessRepeated } from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import type { WebhookServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
@@ -147,17 +147,23 @@ async function change(
         secret: isMade && wallMs - record.updatedWallMs < REPEAT_MS_MAX ? record.secret : '',
       }
     }
-    if (old?.record.operation === operation) {
-      if (old.record.requestHash === requestHash) return answer(old.record, old.state)
-      throw new MeridianError('OPERATION_REUSED', `operation id ${operation} was used before for another change`)
-    }
+    const once = await unlessRepeated(server, operation, [name, requestHash], signal)
+    if (old?.record.operation === operation) return answer(old.record, old.state)
+    if (once === undefined)
+      throw new MeridianError(
+        'OPERATION_REUSED',
+        `operation ${operation} is done, and the webhook ${name} was changed or removed since: use a new operation id`,
+      )
     const { record: decided, state } = decide(old)
     const made = old === undefined ? 'webhook' : old.record.secret === decided.secret ? undefined : 'secret'
     const record = { ...decided, made, operation, requestHash, updatedWallMs: wallMs }
     const result = answer(record, state ?? old?.state ?? { after: events.end })
     if (request.validateOnly) return result
-    const guards = [asApplied(globalView, webhookKey(name))]
-    const operations: Operation[] = [{ kind: 'put', key: webhookKey(name), value: webhookCodec.encode(record) }]
+    const guards = [asApplied(globalView, webhookKey(name)), ...once.guards]
+    const operations: Operation[] = [
+      { kind: 'put', key: webhookKey(name), value: webhookCodec.encode(record) },
+      ...once.operations,
+    ]
     if (state !== undefined) operations.push({ kind: 'put', key: stateKey(name), value: stateCodec.encode(state) })
     const { committed, revision } = await globalStore.txn({ guards, operations }, signal)
     await mirror.waitFor(revision, signal)
