@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http'
 import type { Hono } from 'hono'
 import { newApp } from './http-app.ts'
 import type { NodeEnv } from './http-app.ts'
@@ -8,7 +9,7 @@ const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8'
 export interface MonitoringSources {
   readonly readiness: () => { readonly isReady: boolean; readonly notes: readonly string[] }
   /** In the text format of Prometheus. */
-  readonly metrics: () => Promise<string>
+  readonly metrics: (request: IncomingMessage) => Promise<string>
 }
 
 /**
@@ -30,6 +31,6 @@ export const monitoringApp = ({ readiness, metrics }: MonitoringSources, ownName
       const { isReady, notes } = readiness()
       return c.text([isReady ? 'ready' : 'not ready', ...notes, ''].join('\n'), isReady ? 200 : 503)
     })
-    .get('/metrics', async (c) => c.body(await metrics(), 200, { 'content-type': PROMETHEUS_TEXT }))
+    .get('/metrics', async (c) => c.body(await metrics(c.env.incoming), 200, { 'content-type': PROMETHEUS_TEXT }))
     .all('*', (c) => c.text('there are /healthz, /readyz and /metrics\n', 404))
     .onError((error, c) => c.text(`${String(error)}\n`, 500))

@@ -14,11 +14,13 @@ import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import type { SeenStatements } from '@meridian/postgres/forecast'
+import type { AddressRule } from '@meridian/postgres/roles'
 import { formatMs, quoted } from '@meridian/topology'
 import { Cancels } from './cancels.ts'
 import type { CancelAtSiblings } from './cancels.ts'
 import { Destinations } from './destinations.ts'
 import type { Way } from './dial.ts'
+import { checkAddress } from './login/client-address.ts'
 import { checkLogin } from './login/client-login.ts'
 import type { KeysFor } from './login/client-login.ts'
 import { forcedWarning } from './login/forced-warning.ts'
@@ -76,6 +78,10 @@ export interface ProxyOptions {
   readonly keyspace: ServedKeyspace
   /** The functions are called for each connection, so that what they return can be renewed. */
   readonly users: () => Users
+  /** Waits until `users` is new enough for a login. @param isUnknown the role may have been created just now */
+  readonly awaitUsers?: (isUnknown: boolean, signal: AbortSignal) => Promise<void>
+  /** The rules of `pg_hba.conf` in this region. Undefined if the database does not show them. */
+  readonly addressRules?: () => readonly AddressRule[] | undefined
   readonly clientTls?: { readonly context: () => SecureContext; readonly isRequired: boolean } | undefined
   /** Returns how to reach the database at the client address of a route. Default: directly, in plain text. */
   readonly wayTo?: (address: string) => Promise<Way>
@@ -138,6 +144,16 @@ export class PostgresProxy implements AsyncDisposable {
 
   get sessions(): number {
     return this.#sessions.size
+  }
+
+  /**
+   * The `host:port` of the home, if the map has one.
+   *
+   * @internal
+   */
+  get homeAddress(): string | undefined {
+    const home = this.#destinations.find(this.#destinations.homeKey)
+    return typeof home === 'string' ? undefined : home.clientAddress
   }
 
   /**
@@ -216,7 +232,7 @@ export class PostgresProxy implements AsyncDisposable {
    * gives the SCRAM keys with which the proxy logs in to databases as this user.
    */
   #greet(client: Peer): Promise<{ startup: Startup; keysFor: KeysFor } | undefined> {
-    const { users, clientTls } = this.#options
+    const { users, awaitUsers, addressRules, clientTls } = this.#options
     const { loginMs } = this.#limits
     const plain = client.socket
     const greet = async (signal: AbortSignal) => {
@@ -232,6 +248,9 @@ export class PostgresProxy implements AsyncDisposable {
             'the proxy takes only connections with TLS',
             'Use sslmode=verify-full.',
           )
+        const rules = addressRules?.()
+        if (rules !== undefined) await checkAddress(client.socket, opening.user, rules)
+        await awaitUsers?.(!users().has(opening.user), signal)
         const keysFor = await checkLogin(client, users(), opening.user, signal)
         this.#unauthenticated.delete(plain)
         return { startup: opening, keysFor }

@@ -7,7 +7,7 @@ import {
   listenerOf,
   Lookups,
   MapFile,
-  mapReaders,
+  holdersOf,
   monitoringApp,
   RouteApi,
   routeService,
@@ -146,7 +146,7 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
     clock: systemClock,
     ownName,
     signal: ending.signal,
-    admit: tls && authorize && mapReaders(tls, authorize),
+    admit: tls && authorize && holdersOf('map:read', tls, authorize),
   })
   const monitoring = monitoringApp({ readiness, metrics: () => metrics.text() }, ownName)
   const server = serverFor(tls, CONNECTIONS_MAX, api.before(listenerOf(api.app, monitoring)))

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import { EventEmitter } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { createProgram, runProgram } from '@meridian/cli'
 import { silentLogger } from '@meridian/loop'
@@ -10,11 +10,13 @@ import { startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
 import { tempDir, waitFor } from '@meridian/testkit'
 import { EVERY_KEY } from '@meridian/topology'
 import pg from 'pg'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { addPostgresCommands } from '../../../packages/cli/src/commands/postgres/commands.ts'
 import { Users } from '../../../packages/postgres-proxy/src/index.ts'
+import { checkAddress } from '../../../packages/postgres-proxy/src/login/client-address.ts'
 import { RoleKeeper } from '../../../packages/postgres/src/agent/role-keeper.ts'
 import { Connections } from '../../../packages/postgres/src/db/connections.ts'
+import { readAddressRules } from '../../../packages/postgres/src/roles/address-rules.ts'
 import { DROP_ROLE_FUNCTIONS } from '../../../packages/postgres/src/roles/functions.ts'
 import { readHomeLogins } from '../../../packages/postgres/src/roles/logins.ts'
 import { createRoles, readRoles } from '../../../packages/postgres/src/setup/adopt/roles.ts'
@@ -339,6 +341,62 @@ it('a proxy overrules its users file, also when it starts while databases are do
     expect(secret).toContain((await users.find('app').secret()).storedKey.toString('base64'))
     expect(() => users.assertUnlocked('early')).toThrow('not permitted to log in')
   }
+})
+
+it('a proxy goes by the home, also for a role that no agent has seen yet, and by its own region while the home is down', async () => {
+  await using folder = await tempDir('logins-')
+  let home = us.address
+  const [logins, stop] = [
+    new HomeLogins(
+      folder.path,
+      () => [eu.address],
+      () => home,
+    ),
+    new AbortController(),
+  ]
+  const running = logins.run(stop.signal, { worked() {}, failed() {} }).catch(() => {})
+  const find = await logins.ready(signal)
+  await us.sql(`create role leased login password 'x' in role app`)
+  await logins.catchUp(true, signal)
+  expect(find('leased')).toMatchObject({ isLocked: false, secret: expect.stringContaining('SCRAM') })
+  await us.sql('drop role leased')
+  home = { ...us.address, database: 'absent' }
+  await logins.catchUp(true, signal)
+  expect(find('app').isLocked).toBe(false)
+  stop.abort()
+  await running
+})
+
+it('a proxy admits the clients that pg_hba.conf admits, and those of its lines for the proxies', async () => {
+  await eu.sql('create role crew; create role pilot login in role crew')
+  const file = await value(eu.admin, 'show hba_file')
+  const before = readFileSync(file, 'utf8')
+  onTestFinished(() => writeFileSync(file, before))
+  const lines = [
+    'host other all all trust',
+    'host all +crew 10.1.0.0/16 reject',
+    'hostssl shop all 10.2.0.0/16 scram-sha-256',
+    'host shop app 10.3.0.0/16 ldap ldapserver=ldap ldapprefix="cn="',
+    'host meridian_proxy app 10.4.0.0 255.255.0.0 scram-sha-256',
+    'host all all 10.0.0.0/14 md5',
+    'host all app fd00::/8 scram-sha-256',
+  ]
+  writeFileSync(file, `${lines.join('\n')}\n`)
+  const rules = await readAddressRules(eu.db)
+  const admits = (attempt) => {
+    const [user, remoteAddress] = attempt.split(' ')
+    return checkAddress({ remoteAddress, localAddress: '10.9.9.9' }, user, rules).then(
+      () => true,
+      () => false,
+    )
+  }
+  const admitted = ['app 10.1.0.1', 'app ::ffff:10.4.0.1', 'pilot 10.3.0.1', 'app fd00::1', 'pilot 10.9.9.9']
+  for (const attempt of admitted) expect(await admits(attempt), attempt).toBe(true)
+  for (const attempt of ['pilot 10.1.0.1', 'app 10.3.0.1', 'pilot 10.4.0.1', 'app 10.5.0.1', 'pilot fd00::1'])
+    expect(await admits(attempt), attempt).toBe(false)
+  writeFileSync(file, 'host nonsense\n')
+  await expect(readAddressRules(eu.db)).rejects.toThrow('pg_hba.conf has an error')
+  await eu.sql('drop role pilot, crew')
 })
 
 it('a proxy returns to the password of the backups, but only when no database has the later one', async () => {

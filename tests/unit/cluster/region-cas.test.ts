@@ -11,7 +11,7 @@ import { certificatesIn, identityIn, isTrusted } from '@meridian/topology'
 import { afterAll, expect, it } from 'vitest'
 import { newAuthority, newCertificate, newRoot } from '../../../packages/deploy/src/certs/issuer.ts'
 import { visitorOf } from '../../../packages/gateway/src/api/visitor.ts'
-import { mapReaders } from '../../../packages/gateway/src/routes/http-access.ts'
+import { holdersOf } from '../../../packages/gateway/src/routes/http-access.ts'
 import { listening, serverFor } from '../../../packages/server/src/monitoring/serve.ts'
 
 const stack = new AsyncDisposableStack()
@@ -90,7 +90,7 @@ it('the CA of a region signs no voter, no other cluster and no further CA', asyn
 })
 
 it('the HTTP API and a router know a client only by the CA of its region', async () => {
-  const mayRead = mapReaders(honest, (caller) => caller)
+  const mayRead = holdersOf('map:read', honest, (caller) => caller)
   await using server = serverFor(honest, 64, (request, response) => {
     const name = visitorOf(request, () => ({})).certificate?.name
     void mayRead(request).then(

@@ -29,6 +29,7 @@ import {
 } from '@meridian/postgres'
 import type { Database, DatabaseAddress, PostgresPrograms } from '@meridian/postgres'
 import { scramSecret } from '@meridian/postgres/adopt'
+import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
 import { MeridianError } from '@meridian/topology'
 
 import { databasePort, databaseProcess, regionsWithDatabase, secretFiles } from './database-plan.ts'
@@ -142,6 +143,7 @@ async function grantRights(db: Database): Promise<void> {
   const parameters = await value<string[]>(db, `select array_agg(name) from pg_settings where context <> 'internal'`)
   await db.query(parameterGrants('meridian', parameters ?? []).join(';'))
   await db.query(END_BLOCKER_SQL)
+  await db.query(ROLE_FUNCTIONS_SQL)
   await runSteps(db, [UPDATE_OF_STEP])
 }
 

@@ -88,6 +88,11 @@ export class Users {
     return users
   }
 
+  /** Whether the user has a secret. */
+  has(name: string): boolean {
+    return this.#known(name) !== undefined
+  }
+
   /** @throws SqlError if the home has locked or dropped the role, or its password has expired */
   assertUnlocked(name: string): void {
     const login = this.#atHome(name)

@@ -111,6 +111,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   }
   // CREATE, ALTER or DROP FUNCTION may have made the proxy's cached catalog stale.
   if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) session.destinations.catalog.doubt()
+  if (type === SERVER.commandComplete && (detail === 'ALTER ROLE' || detail === 'DROP ROLE'))
+    session.transaction.changesLogin = true
 
   // Each `noteResponse` below shows the response to one tracker of the session's state, and sends nothing.
   const isHeldBack = holdsResponsesBack(session.phase)

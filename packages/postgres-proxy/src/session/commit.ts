@@ -8,6 +8,8 @@
 // `session.ts` calls `holdCommit` before it writes those responses, and `finish` afterwards. Global rows belong to no tenant:
 // one database, the home, owns them, and every region replicates them. A permit is a transaction's right to use its database.
 
+import { systemClock } from '@meridian/loop'
+import { LOGINS_AGE_MS } from '@meridian/postgres/roles'
 import { statement } from '../server-connection.ts'
 import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
 import { awaitEverywhere, NOT_EVERYWHERE } from './await-readers.ts'
@@ -60,7 +62,9 @@ export function holdCommit(session: SessionContext): void {
   // All messages are answered. So a database that is not idle is either at a boundary, or still in its transaction.
   const isAtBoundary = !exchange.isIdle
   if (session.transaction.isCommitHandled || (isAtBoundary && !hasEndedAtBoundary(session))) return
-  const waits = waitsOf(session)
+  let waits = waitsOf(session)
+  if (session.transaction.changesLogin)
+    waits = [...(waits ?? []), () => systemClock.sleep(LOGINS_AGE_MS, session.ended.signal)]
   const releaseLocks = session.locks.held.commitWait()
   session.transaction.noteCommitHandled()
   if (waits === undefined && releaseLocks === undefined && !isAtBoundary) return

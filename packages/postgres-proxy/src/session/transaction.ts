@@ -21,6 +21,8 @@ export class Transaction {
   readonly globalWrite = new GlobalWrite()
   /** Tells whether the statements can have committed a change, in case the session ends without their responses. */
   readonly commitRisk = new CommitRisk()
+  /** A statement has altered or dropped a role. */
+  changesLogin = false
   #permit: Permit | undefined
   #hasSent = false
   #isCommitHandled = false

@@ -1,3 +1,4 @@
+import { ADDRESS_RULES_BODY } from './address-rules.ts'
 import {
   copyComment,
   exceedsCaller,
@@ -125,14 +126,15 @@ end $change$`
 /** A query for the secrets of all roles that could belong to an application. */
 export const SECRETS_SQL = 'select oid, rolpassword from pg_authid where not rolsuper and not rolreplication'
 
-const FUNCTIONS = ['meridian.role_secrets()', 'meridian.change_role(text, text, text)']
-const FUNCTION_OIDS = FUNCTIONS.map((name) => `to_regprocedure('${name}')`).join(', ')
+const FOR_ROLES = ['meridian.role_secrets()', 'meridian.change_role(text, text, text)']
+const FUNCTIONS = [...FOR_ROLES, 'meridian.address_rules()']
+const oidsOf = (names: readonly string[]): string => names.map((name) => `to_regprocedure('${name}')`).join(', ')
 const AS_SUPERUSER = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
 
 /** SQL: a superuser has installed the functions, and the connected role can use them. */
-export const HAS_ROLE_FUNCTIONS: string = `(select count(*) = ${FUNCTIONS.length} and ${READS_EVERYTHING}
+export const HAS_ROLE_FUNCTIONS: string = `(select count(*) = ${FOR_ROLES.length} and ${READS_EVERYTHING}
   from pg_proc p join pg_roles o on o.oid = proowner
-  where p.oid in (${FUNCTION_OIDS}) and rolsuper and has_function_privilege(p.oid, 'execute'))`
+  where p.oid in (${oidsOf(FOR_ROLES)}) and rolsuper and has_function_privilege(p.oid, 'execute'))`
 
 /** Drops the functions. The owner of the schema may do so, although a superuser owns them. */
 export const DROP_ROLE_FUNCTIONS: string = `drop function if exists ${FUNCTIONS.join(', ')};`
@@ -148,6 +150,7 @@ create function meridian.role_secrets() returns table (role_id oid, secret text)
 begin
   return query ${SECRETS_SQL} and ${READS_EVERYTHING};
 end $body$;
+create function meridian.address_rules() returns setof json ${AS_SUPERUSER} as $body$${ADDRESS_RULES_BODY} $body$;
 create function meridian.change_role(role_name text, property text, wanted text, out refusal text) ${AS_SUPERUSER}
   set standard_conforming_strings = on set lock_timeout = '2s' set log_lock_waits = off as $body$
 begin
@@ -157,7 +160,7 @@ if current_setting('transaction_isolation') <> 'read committed' then raise 'meri
 lock table pg_shdescription in share row exclusive mode;${changeBlock(AGENT_LIMITS)}
 end $body$;
 for caller in select 'public' union select grantee::regrole::text from pg_proc, aclexplode(proacl)
-    where oid in (${FUNCTION_OIDS}) and grantee not in (0, proowner) loop
+    where oid in (${oidsOf(FUNCTIONS)}) and grantee not in (0, proowner) loop
   execute 'revoke all on function ${FUNCTIONS.join(', ')} from ' || caller;
 end loop;
 execute format('grant execute on function ${FUNCTIONS.join(', ')} to %s',

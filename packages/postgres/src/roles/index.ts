@@ -3,6 +3,10 @@ export { Connections, connectUntil } from '../db/connections.ts'
 /** @internal */
 export { executeSecretly } from '../db/password-logs.ts'
 /** @internal */
+export { PROXY_DATABASE, readAddressRules } from './address-rules.ts'
+/** @internal */
+export type { AddressRule } from './address-rules.ts'
+/** @internal */
 export { changeRoles, storeSecrets } from './changes.ts'
 /** @internal */
 export { roleDifferences } from './differences.ts'
@@ -11,7 +15,7 @@ export type { RoleDifference } from './differences.ts'
 /** @internal */
 export { ROLE_FUNCTIONS_SQL } from './functions.ts'
 /** @internal */
-export { loginsOf } from './logins.ts'
+export { LOGINS_AGE_MS, loginsOf } from './logins.ts'
 /** @internal */
 export type { HomeLogin } from './logins.ts'
 /** @internal */

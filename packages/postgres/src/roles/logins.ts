@@ -5,6 +5,12 @@ import { findSecret } from './secrets.ts'
 import type { RoleSecret } from './secrets.ts'
 import { readRoleState, secretsOf } from './state.ts'
 
+/**
+ * A proxy admits a client by what the home has said at most this long ago, ms. The proxy that passes on a change of a role
+ * acknowledges it only after this time, so no proxy that reaches the home goes by the old password afterwards.
+ */
+export const LOGINS_AGE_MS = 2000
+
 /** What the home says about the logins of one role. */
 export interface HomeLogin {
   /** The role has NOLOGIN, or was dropped. */

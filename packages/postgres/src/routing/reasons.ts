@@ -181,12 +181,12 @@ export const REFUSALS = {
   },
   'role-change': {
     code: '0A000',
-    when: "The statement changes an administrator, a role's `SUPERUSER`, `CREATEROLE`, `CREATEDB` or `REPLICATION`, or another role's password. The agents do not copy such changes.",
+    when: "The statement changes an administrator, a role's `SUPERUSER`, `CREATEROLE`, `CREATEDB` or `REPLICATION`, or another role's password, or it stores a password as MD5. The agents do not copy such changes.",
     message:
       'meridian: this statement makes a change of a role that the agents do not copy from the home to the other databases',
-    hint: "Change an administrator, or a role's SUPERUSER, CREATEROLE, CREATEDB or REPLICATION, directly in each database. Set another role's password with: meridian postgres roles KEYSPACE --admin URL --password ROLE. If only the home needs the change: {allow}",
+    hint: "Store passwords with password_encryption = scram-sha-256, and not as MD5. Change an administrator, or a role's SUPERUSER, CREATEROLE, CREATEDB or REPLICATION, directly in each database. Set another role's password with: meridian postgres roles KEYSPACE --admin URL --password ROLE. If only the home needs the change: {allow}",
     remedy:
-      "Run it directly in each database. Set another role's password with `meridian postgres roles KEYSPACE --admin URL --password ROLE`. If only the home needs the change, add `roles` to `meridian.regional`.",
+      "Store passwords with `password_encryption = scram-sha-256`. Run other changes directly in each database. Set another role's password with `meridian postgres roles KEYSPACE --admin URL --password ROLE`. If only the home needs the change, add `roles` to `meridian.regional`.",
   },
   'prepare-without-tenant': {
     code: '0A000',

@@ -58,9 +58,10 @@ function outcome(sql: string): string {
 
 /** The statements of each outcome, one after each `|`. */
 const CASES = {
-  home: `create role r login password 'x' nosuperuser | create user r in role app`,
-  'home roles': 'create role r createrole | alter role r superuser | alter role r createdb | alter role r replication',
-  'home roles?': `alter role r password 'x' | alter user current_user password 'x' | alter role r set work_mem = '1MB'
+  home: `create role r login nosuperuser | create user r in role app`,
+  'home roles': `create role r createrole | alter role r superuser | alter role r createdb | alter role r replication
+    | alter role r password 'md5${'0'.repeat(32)}' | create role r password 'md5${'0'.repeat(32)}'`,
+  'home roles?': `create role r password 'x' | alter role r password 'x' | alter user current_user password 'x' | alter role r set work_mem = '1MB'
     | alter role r in database shop reset all | drop role r, s | grant r to s | revoke r from s | alter role r rename to s
     | alter group g add user r | do $$ begin alter role r nologin; end $$ | select lock_out()
     | do $$ begin if true then grant r to s; end if; end $$`,

@@ -64,6 +64,8 @@ const UNCOPIED_ATTRIBUTES: ReadonlySet<string | undefined> = new Set([
 /** The agents copy passwords only with this function, which a managed service cannot have. */
 const COPIES_PASSWORDS = `exists (select from pg_catalog.pg_proc
   where proname = 'change_role' and pronamespace = 'meridian'::pg_catalog.regnamespace)`
+/** No proxy could admit a role with an MD5 password. */
+const USES_SCRAM = `pg_catalog.current_setting('password_encryption') = 'scram-sha-256'`
 
 /** Returns the place of a statement that changes objects, and undefined for any other statement. */
 export function placeOf(node: Node, catalog: Catalog): Placed | undefined {
@@ -174,7 +176,11 @@ function placeOfRoleChange(node: Node, fields: Fields): Placed {
   const givesUncopied = options.some(
     ({ defname, arg }) => UNCOPIED_ATTRIBUTES.has(defname) && arg && 'Boolean' in arg && arg.Boolean.boolval === true,
   )
-  if (givesUncopied || 'CreateRoleStmt' in node) return { place: 'role', isUncopied: givesUncopied }
+  const password = options.find(({ defname }) => defname === 'password')
+  const text = password?.arg && 'String' in password.arg ? password.arg.String.sval : undefined
+  if (givesUncopied || /^md5[\da-f]{32}$/.test(text ?? '')) return { place: 'role', isUncopied: true }
+  if ('CreateRoleStmt' in node)
+    return { place: 'role', isUncopied: text !== undefined, unless: `select 1 where ${USES_SCRAM}` }
   const listed = (fields.roles ?? fields.grantee_roles ?? []).map((each) => ('RoleSpec' in each ? each.RoleSpec : {}))
   const roles =
     listed.length > 0 ? listed : [typeof fields.role === 'object' ? fields.role : { rolename: fields.subname }]
@@ -186,6 +192,9 @@ function placeOfRoleChange(node: Node, fields: Fields): Placed {
   const unless = `select 1 where not exists (select from pg_catalog.pg_roles changed, pg_catalog.pg_roles administrator
     where changed.rolname in (${names.join(', ')}) and pg_catalog.pg_has_role(changed.oid, administrator.oid, 'member')
       and (administrator.rolsuper or administrator.rolcreaterole or administrator.rolreplication))`
-  const setsPassword = options.some(({ defname }) => defname === 'password')
-  return { place: 'role', isUncopied: true, unless: setsPassword ? `${unless} and ${COPIES_PASSWORDS}` : unless }
+  return {
+    place: 'role',
+    isUncopied: true,
+    unless: password ? `${unless} and ${COPIES_PASSWORDS} and ${USES_SCRAM}` : unless,
+  }
 }

@@ -6,10 +6,12 @@
 // databases that it serves, one in each region, each managed by an agent. Peers are the region's other proxies for that pool,
 // and siblings are the processes that share this proxy's port. A side duty is background work whose failure does not end the
 // process. The `meter` reports to the region's servers how long sessions have waited, and which statements they have run.
+import type { IncomingMessage } from 'node:http'
 import { MeridianClient } from '@meridian/client'
 import { certificateName, hostPort, privateFolder, serversOfRegion, splitHostPort } from '@meridian/deploy'
 import type { ProxyPlace } from '@meridian/deploy'
 import { openNatsBus } from '@meridian/feed/nats'
+import { holdersOf } from '@meridian/gateway'
 import { aborted, LoopScope, SideDuties, systemClock } from '@meridian/loop'
 import type { SideDuty } from '@meridian/loop'
 import { fencedShards, parseAddress, passwordOf, tlsOf, withDatabase } from '@meridian/postgres'
@@ -21,6 +23,8 @@ import { OwnershipServiceDefinition, UsageServiceDefinition } from '@meridian/pr
 import type { Readiness } from '@meridian/region-server'
 import { clientOf } from '@meridian/rpc'
 import { hostOf, isLoopback, messageOf } from '@meridian/topology'
+import { Registry } from 'prom-client'
+import { AskedRoles } from '../asked-roles.ts'
 import type { ProcessStart } from '../commands/run-process.ts'
 import { countFeedRefusals } from '../monitoring/feed-refusals.ts'
 import { ProcessMetrics } from '../monitoring/process-metrics.ts'
@@ -57,7 +61,16 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     const others = Object.values(config.agents?.find(({ pool }) => pool === place.pool)?.peers ?? {})
     return [address, ...others.map((url) => parseAddress(url))]
   }
-  const logins = new HomeLogins(dataDir, databases)
+  /** The database with this `host:port` in the map, and the role of its agent. */
+  const databaseAt = (to: string): DatabaseAddress => {
+    const dialled = reloaded.place.via?.[to] ?? to
+    const listed = databases().find(({ hosts }) => hosts.some(({ host, port }) => hostPort(host, port) === dialled))
+    return listed ?? { ...address, hosts: [splitHostPort(dialled)] }
+  }
+  const logins = new HomeLogins(dataDir, databases, () => {
+    const home = proxy?.homeAddress
+    return home === undefined ? undefined : databaseAt(home)
+  })
   const folder = tls?.folder ?? place.certificate
   const certificate = folder === undefined ? undefined : new PresentedCertificate(() => reloaded.place, folder)
   const name = certificateName(id)
@@ -85,7 +98,9 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   )
   const observer = countProxyEvents(metrics.registry)
   countCrossings(metrics.registry, () => statements.totals)
-  const onRows = countUsage(metrics.registry)
+  const tenantMetrics = new Registry()
+  tenantMetrics.setDefaultLabels({ region, id })
+  const onRows = countUsage(metrics.registry, tenantMetrics)
   const onRefused = countFeedRefusals(metrics.registry)
   const bus = started.use(await openNatsBus({ servers: config.nats.servers, name: id, log, tls, onRefused }))
   // A reload changes these arrays in place, because their readers keep references to them. A host that joins adds to both.
@@ -122,7 +137,14 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       notes: [...notes, ...unreported, ...sideDuties.notes()],
     }
   }
-  started.use(await serveMonitoring(place, { readiness, metrics: () => metrics.text(), tls }))
+  const roles =
+    tls && started.use(new AskedRoles({ regionServers: servers, dial: { ...dialling, tls }, clock: systemClock, log }))
+  const admit = tls && roles && holdersOf('status:read', tls, roles.authorize)
+  const metricsFor = async (request: IncomingMessage): Promise<string> => {
+    const maySeeTenants = (await admit?.(request).catch(() => false)) !== false
+    return (await metrics.text()) + (maySeeTenants ? await tenantMetrics.metrics() : '')
+  }
+  started.use(await serveMonitoring(place, { readiness, metrics: metricsFor, tls }))
 
   const serve = async (keyspace: ServedKeyspace, signal: AbortSignal): Promise<void> => {
     // If the proxy has a certificate, clients must use TLS unless the port is reachable only from this machine.
@@ -165,6 +187,8 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       // `ownMembers` are the servers of the local database. Until the map arrives, the proxy asks them what they own.
       keyspace: { ...keyspace, ownMembers: address.hosts.map(({ host, port }) => hostPort(host, port)) },
       users: () => listed().following(atHome),
+      awaitUsers: (isUnknown, stopped) => logins.catchUp(isUnknown, stopped),
+      addressRules: () => logins.addressRules,
       clientTls: certificate && { context: await certificate.ready(signal), isRequired },
       // `to` is a database's `host:port` in the map. The configuration's `via` may name another address to connect to instead.
       wayTo: async (to) => ({
@@ -173,9 +197,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       }),
       // The proxy's own connections to a database log in with the role of that database's agent.
       credentialsAt: async (to) => {
-        const dialled = reloaded.place.via?.[to] ?? to
-        const agent =
-          databases().find(({ hosts }) => hosts.some(({ host, port }) => hostPort(host, port) === dialled)) ?? address
+        const agent = databaseAt(to)
         return { user: agent.user, password: await passwordOf(agent) }
       },
       peers,

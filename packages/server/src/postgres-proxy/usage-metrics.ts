@@ -11,8 +11,8 @@ const CAUSES = { distance: 'distanceMs', standby: 'standbyMs', global: 'globalMs
 
 type Losses = readonly (readonly [tenant: string, lostMs: number])[]
 
-/** The result takes the rows of each report. */
-export function countUsage(registry: Registry): (rows: readonly UsageRow[]) => void {
+/** The result takes the rows of each report. @param named gets the metric that names tenants */
+export function countUsage(registry: Registry, named: Registry): (rows: readonly UsageRow[]) => void {
   const counter = (name: string, help: string, labelNames = ['owner']): Counter =>
     new Counter({ name, help, labelNames, registers: [registry] })
   const transactions = counter(
@@ -27,7 +27,7 @@ export function countUsage(registry: Registry): (rows: readonly UsageRow[]) => v
     ['owner', 'cause'],
   )
   let recent: Losses[] = []
-  registry.registerMetric(
+  named.registerMetric(
     new Gauge({
       name: 'meridian_postgres_proxy_tenant_lost_seconds',
       help: `At least this latency tax in the last minute, for the ${NAMED_MAX} tenants that lost most.`,

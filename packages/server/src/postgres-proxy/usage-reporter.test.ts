@@ -18,7 +18,7 @@ function reporting(send: (server: string, report: ReportUsageRequest) => void) {
     keyspace: { name: keyspaceName('shop'), keyType: 'text' },
     servers: ['a', 'b'],
     send: (...call) => Promise.try(send, ...call),
-    onRows: countUsage(registry),
+    onRows: countUsage(registry, registry),
     statements: () => ({ list: () => SEEN, crossings: () => [] }),
     clock: { nowMs: () => nowMs, sleep: () => Promise.resolve() },
   })

@@ -4,6 +4,7 @@
 import { check, CLAIMS_ON, hasDdlGuard, installSteps, readClaimSettings, runSteps } from '@meridian/postgres'
 import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
+import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
 import { counted } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
@@ -82,10 +83,11 @@ export async function runInstall(
       const steps = await installSteps(db, tables, { keyType: report.keyType, adopt: adopted, claims })
       const onStep = ({ title }: Step): void => terminal.progress(`${database}: ${title}`)
       if (!dryRun) await runSteps(db, steps, { timeoutMs: options.lockTimeout, onStep })
+      if (!dryRun) await db.query(ROLE_FUNCTIONS_SQL)
       if (!dryRun && !(await hasDdlGuard(db)))
         terminal.note(
           printable(
-            `${database} does not refuse manual DDL that would stop replication. To add the event triggers that do, run install again with the URL of a superuser`,
+            `${database} does not refuse manual DDL that would stop replication, and neither passwords nor pg_hba.conf reach the proxies. To change that, run install again with the URL of a superuser`,
           ),
         )
       plans.push({ ...report, adopted, steps })

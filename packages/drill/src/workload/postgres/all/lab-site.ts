@@ -8,7 +8,6 @@ import { PRIVATE_FILE, replaceFile } from '@meridian/deploy'
 import { install, keyOfTenant, quoteText, readInstallation, transaction, value, withDatabase } from '@meridian/postgres'
 import type { Database, DatabaseAddress } from '@meridian/postgres'
 import { scramSecret } from '@meridian/postgres/adopt'
-import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
 import { TenantServiceDefinition } from '@meridian/protocol'
 import { EMPTY_KEY } from '@meridian/topology'
 import type { KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
@@ -67,12 +66,7 @@ export async function prepareLab(
       ),
     )
 
-  await Promise.all(
-    [...databases].map(async ([region, address]) => {
-      await withDatabase(await labDatabase(context, region), (db) => db.query(ROLE_FUNCTIONS_SQL))
-      await withDatabase(address, createTables)
-    }),
-  )
+  await Promise.all([...databases.values()].map((address) => withDatabase(address, createTables)))
   if (!existsSync(passwordFile)) await setPassword(context)
   await inAnyRegion(context, places, async (client) => {
     // In a new lab only the allowed regions have a copy yet. Any other would take half a minute to delete its own.
