@@ -9,6 +9,7 @@ import { freeBasePort, onFreePorts, tempDir } from '@meridian/testkit'
 import pg from 'pg'
 import type { Client, ClientConfig } from 'pg'
 import { worldDefaults } from '../../packages/server/src/world.ts'
+import { allowingFirst } from './allow-everywhere.ts'
 import { CLUSTER_STARTING, CommandError, untilWith } from './command-error.ts'
 import { meridian } from './meridian.ts'
 import { BANK, connectDirectly, reconnecting } from './postgres-bank.ts'
@@ -105,7 +106,7 @@ export async function startPostgresCluster(release: Release = THIS_RELEASE): Pro
     world,
     sites,
     until,
-    command,
+    command: allowingFirst(command),
     async kill(name) {
       const { pid } = world.processes().find((each) => each.name === name) ?? {}
       world.pause(name)

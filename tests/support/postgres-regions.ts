@@ -23,6 +23,7 @@ import { afterAll, beforeAll, vi } from 'vitest'
 import { dropSlot, removeStreams } from '../../packages/postgres/src/stored/remove-streams.ts'
 import { systemPorts } from '../../packages/server/src/region-server.ts'
 import { knownStep } from './agent-steps.ts'
+import { allowingFirst } from './allow-everywhere.ts'
 import { CLUSTER_STARTING, CommandError, untilWith } from './command-error.ts'
 import type { Until } from './command-error.ts'
 import { BANK, connectDirectly, lostIn, reconnecting } from './postgres-bank.ts'
@@ -348,7 +349,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     log: lines,
     serverOf: control.addressOf,
     bus: control.bus,
-    command,
+    command: allowingFirst(command),
     until,
     settled,
     cutStreams,

@@ -1,4 +1,5 @@
 export type { AccessRecord } from './access/access-record.ts'
+export { changeAccess } from './access/access-store.ts'
 export { accessHandlers } from './access/handlers.ts'
 export { askIssuer } from './access/issuer-calls.ts'
 export { ACCESS_KEY, decodeAccess, parsePattern, parseRoleName, parseSubject } from './access/access-record.ts'

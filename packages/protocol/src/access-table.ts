@@ -114,6 +114,8 @@ export const ACCESS: AccessTable = {
   ResidencyService: {
     setResidency: { permission: 'residency:change' },
     clearResidency: { permission: 'residency:change' },
+    allowExposures: { permission: 'residency:change' },
+    listExposures: { permission: 'status:read' },
     reportResidency: { permission: 'status:read' },
   },
   TenantService: {

@@ -333,15 +333,23 @@ it('claims for a direct writer away from the home, and releases after a cascade'
   await claimed([1, 2, 57])
 })
 
-async function migrate(sql: string): Promise<string> {
+async function migrate(sql: string, flags = AMPLE_PAUSE): Promise<string> {
   await using folder = await tempDir('meridian-claims-')
   const file = join(folder.path, 'migration.sql')
   await writeFile(file, sql)
   await regions.settled(0)
   const psql = `${join(servers[0].programs.bin, 'psql')} -Xq -v ON_ERROR_STOP=1 -f ${file}`
   const databases = urls.map((url) => `--database ${url}`).join(' ')
-  return await regions.command(`schema run shop ${AMPLE_PAUSE} ${databases} -- ${psql}`)
+  return await regions.command(`schema run shop ${flags} ${databases} -- ${psql}`)
 }
+
+it('while a tenant is restricted, a migration makes a table global only if a person names it', async () => {
+  const create = 'create table versions (id int primary key, item_type text, item_id bigint)'
+  await expect(migrate(create)).rejects.toThrow('meridian residency allow shop versions')
+  expect(await regions.us.sql(`select from pg_class where relname = 'versions'`)).toEqual([])
+  await migrate(create, `${AMPLE_PAUSE} --global versions`)
+  expect(await regions.command('residency allow shop')).toMatch(/^allowed on .*any table, in shop\n +versions$/m)
+})
 
 it(
   'replays a commit that meets the pause of a migration at the home, so that the pause need not cancel it',

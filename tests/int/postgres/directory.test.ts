@@ -9,6 +9,7 @@ import { countDirectoryRows } from '../../../packages/postgres/src/tenant-data/t
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { restrictTenants } from '../../support/restricted-tenants.ts'
+import { run } from '../../support/run-command.ts'
 
 // `us` is the home. Tenant 60 is restricted to it, and tenant 61 to `eu`. Each test continues from the one before.
 
@@ -105,6 +106,17 @@ it('names the directory tables and their columns, before and after a restriction
   expect(text).toMatch(nullable)
   expect(text).toMatch(/2 ranges with a rule: 2 met except for directory tables, 0 violated/)
   expect(text).not.toMatch(/\bmet\b(?! except)/)
+  expect(text).toMatch(/^Stored in regions that a rule forbids:\nallowed on .*any table, in shop\n +stars\n/)
+
+  await regions.command('residency allow shop stars --withdraw')
+  const unconfirmed = await regions.command('residency report --restricted', [6])
+  expect(unconfirmed).toContain('meridian residency allow shop stars\n')
+  expect(unconfirmed).toContain('0 met, 2 unconfirmed')
+  for (const line of ['tenant restrict shop/62 --to us --force', 'residency set shop/63 --regions us,eu'])
+    expect((await run(regions.serverOf('us'), line)).stderr).toMatch(
+      /RESIDENCY_VIOLATION.*nobody has allowed, such as stars/s,
+    )
+  await regions.command('residency allow shop stars')
   expect(await verified()).toEqual([])
 })
 

@@ -72,6 +72,7 @@ describe.skipIf(forbidden !== '')(
       await enroll(typed('eu', `join --token ${region} --region eu-west --database ${url('eu')}`))
       await done(typed('w', `join --token ${witness} --region us-west --witness`))
       await done(typed('us', 'tenant move shop/20 --to eu-west'), '')
+      await done(typed('us', 'residency allow shop users'), '')
       await done(typed('us', 'tenant restrict shop/42 --to us-east'), '')
       throughOld = writeThrough('us', 24_006, [7, 42])
       writeThrough('eu', 24_106, [20])

@@ -64,6 +64,7 @@ describe.skipIf(forbidden !== '')(`a restricted tenant on separate hosts${forbid
     const [region, witness] = printed.match(/(?<=meridian join --token )\S+/g)
     await enroll('eu', `join --token ${region} --region eu-west --database ${url('eu')}`)
     await succeeded(meridian('w', `join --token ${witness} --region us-west --witness --yes`))
+    await succeeded(meridian('us', 'residency allow shop users'))
     await succeeded(meridian('us', 'tenant restrict shop/42 --to eu-west'))
   }, 900_000)
   afterAll(() => opened.disposeAsync())

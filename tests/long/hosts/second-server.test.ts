@@ -45,6 +45,7 @@ describe.skipIf(forbidden !== '')(`a second server at one site${forbidden}`, { t
     const [region, witness] = typing.tokensIn(out)
     await enroll('eu', `join --token ${region} --region eu-west --database ${url('eu')}`)
     await meridian('w', `join --token ${witness} --region us-west --witness --yes`)
+    await meridian('us', 'residency allow shop users')
     await meridian('us', 'tenant restrict shop/9 --to us-east')
   }, STEP_MS_MAX)
   beforeEach(({ skip }) => skip(hasFailed, 'an earlier step has failed'))

@@ -50,6 +50,7 @@ describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () =>
     const { us, eu } = shop.regions
     await shop.migrate('create table notes (id serial primary key, tenant bigint not null, text text)')
     await restrictTenants(shop.regions, { us: 2, eu: 12 })
+    await shop.regions.command('residency allow shop plans releases archive')
     await us.sql(`insert into notes (tenant, text) values (1, 'one'), (2, $1)`, [SECRETS[0]])
     await eu.sql(`insert into notes (tenant, text) values (11, 'eleven'), (12, $1), (12, 'more')`, [SECRETS[1]])
   }, 400_000)

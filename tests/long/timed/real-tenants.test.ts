@@ -87,7 +87,7 @@ it('heals the faults when a check fails, and fails with its output', async () =>
 it('tells who cannot write during a real outage, and afterwards who lost what', async () => {
   await Promise.all([
     copy.inTurn('shard split notes/t', 'shard split notes/u', 'range transfer notes/t --to eu-west'),
-    copy.inTurn('tenant restrict notes/kept --to eu-west'),
+    copy.inTurn('residency allow notes users', 'tenant restrict notes/kept --to eu-west'),
     copy.inTurn('tenant move notes/alone --to eu-west --standbys none'),
   ])
   await copy.inTurn('range policy notes --max-lag 30s', 'replication list')

@@ -152,7 +152,7 @@ export const UNASKED_COMMANDS: Unasked = {
     region up, postgres agent, postgres proxy`,
   records: `keyspace list, range list, range lookup, export, watch, ops show, ops wait, access show, whoami,
     parameters list, parameters show, parameters history, parameters diff, rollout list, rollout start, rollout pause,
-    rollout resume, rollout retry, rollout rollback, takeovers pause, takeovers resume, takeovers status, residency set,
+    rollout resume, rollout retry, rollout rollback, takeovers pause, takeovers resume, takeovers status, residency set, residency allow,
     residency clear, residency show, webhooks list, webhooks set, webhooks rotate, webhooks remove, schema plan,
     schema history, schema show, schema diff, schema wait, config show, config set, config diff,
     backup start, backup place set, backup place list, backup place remove, backup schedule set, backup schedule show,

@@ -104,7 +104,7 @@ export const UNASKED_ROUTES: Unasked = {
     endRestore, handOverShard, moveReplica, cutTier, testWebhook`,
   records: `getReplicationConfig, getAccess, listBackupPlaces, setBackupPlace, removeBackupPlace, setBackupSchedule,
     removeBackupSchedule, startBackup, getDrills, beginDrill, getEvacuation, deleteKeyspace,
-    lookupRange, mergeRanges, setRangePolicy, splitRange, clearResidency, setResidency, addMember,
+    lookupRange, mergeRanges, setRangePolicy, splitRange, clearResidency, setResidency, allowExposures, listExposures, addMember,
     listMoves, getOperation, listParameterSets, getParameters, diffParameters,
     listParameterVersions, listRanges, getMove, readmitRegion, restoreSchema,
     listRollouts, pauseRollout, resumeRollout, retryRollout, rollBackRollout, startRollout, putTexts,

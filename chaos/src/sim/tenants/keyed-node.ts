@@ -29,7 +29,15 @@ const NO_ROWS = implement(TenantRowsServiceDefinition, {
   countGlobalReferences: () => Promise.resolve({ counts: [] }),
   measureDisk: () => Promise.resolve({ reason: 'it has no disk' }),
   describeTables: () =>
-    Promise.resolve({ keyspace: '', tables: undefined, unlisted: [], breaches: [], forced: [], polymorphic: [] }),
+    Promise.resolve({
+      keyspace: '',
+      tables: undefined,
+      unlisted: [],
+      breaches: [],
+      forced: [],
+      polymorphic: [],
+      referring: [],
+    }),
   listClaimedIndexes: () => Promise.resolve({ indexes: [], claimed: [] }),
   countMixedWrites: () => Promise.resolve({ counts: [], nextPageToken: '' }),
 })

@@ -2,7 +2,9 @@ import { fromStoredSubject, toStoredSubject } from '@meridian/protocol'
 import type { Permission } from '@meridian/protocol'
 import {
   absentAs,
+  counter,
   flag,
+  generation,
   integer,
   invalidField,
   list,
@@ -12,7 +14,7 @@ import {
   RecordCodec,
   text,
 } from '@meridian/topology'
-import type { Field } from '@meridian/topology'
+import type { Field, Generation } from '@meridian/topology'
 
 /** A permission, in which `*` may stand for every resource or every action: `node:*`. */
 export type Pattern = `${string}:${string}`
@@ -62,6 +64,16 @@ export interface Proposal {
   readonly approvedBy?: string
 }
 
+/** A person's consent that every region stores the global rows or claims of these tables and indexes. */
+interface Allowance {
+  readonly keyspace: string
+  /** Of the keyspace's first range then. A later keyspace of the same name inherits no consent. */
+  readonly generation: Generation
+  readonly names: readonly string[]
+  readonly by: string
+  readonly wallMs: number
+}
+
 /**
  * Who may do what. It is one record, so each change compares all of it: nobody can take the last security officer away
  * while another change runs.
@@ -76,6 +88,7 @@ export interface AccessRecord {
   readonly secondPerson: boolean
   /** Regions whose servers may write only their own records of G. Absent: there never was one. */
   readonly confined?: readonly string[]
+  readonly allowances?: readonly Allowance[]
 }
 
 export const ACCESS_KEY = '/access'
@@ -154,6 +167,17 @@ const accesses = new RecordCodec<AccessRecord>('access', {
   proposals: optional(list(proposal)),
   secondPerson: absentAs(true, flag),
   confined: optional(list(text())),
+  allowances: optional(
+    list(
+      object<Allowance>({
+        keyspace: text(),
+        generation: counter(generation),
+        names: list(text()),
+        by: text(),
+        wallMs: integer(),
+      }),
+    ),
+  ),
 })
 
 export const encodeAccess = (record: AccessRecord): Uint8Array => accesses.encode(record)

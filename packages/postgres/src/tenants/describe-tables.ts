@@ -14,7 +14,9 @@ const COLUMNS = `array(select attname::text from pg_attribute where attrelid = c
 
 // A table's triggers show whether it admits global rows. Its column may allow NULL before `install` has updated the triggers.
 const WITH_GLOBAL_ROWS = `
-  select nspname as schema, relname as name, tenant_column = '${NO_TENANT}' as "isGlobal", ${COLUMNS}
+  select nspname as schema, relname as name, tenant_column = '${NO_TENANT}' as "isGlobal", ${COLUMNS},
+    exists (select from pg_constraint join meridian.listed_table parent on parent.relation = confrelid
+      where conrelid = c.oid and parent.tenant_column <> '${NO_TENANT}') as refers
   from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
   where nspname <> 'meridian'
     and exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.at_global_commit'::regproc) order by 1, 2`
@@ -27,11 +29,15 @@ const WITH_GLOBAL_ROWS = `
  */
 export async function describeTables(
   db: Database,
-): Promise<Pick<DescribeTablesResponse, 'tables' | 'unlisted' | 'polymorphic'>> {
-  const found = await rows<QualifiedName & { isGlobal: boolean; columns: string[] }>(db, WITH_GLOBAL_ROWS)
+): Promise<Pick<DescribeTablesResponse, 'tables' | 'unlisted' | 'polymorphic' | 'referring'>> {
+  const found = await rows<QualifiedName & { isGlobal: boolean; columns: string[]; refers: boolean }>(
+    db,
+    WITH_GLOBAL_ROWS,
+  )
   const named = (wanted: boolean): string[] => found.filter(({ isGlobal }) => isGlobal === wanted).map(formatTable)
   return {
     tables: { global: named(true), nullable: named(false) },
+    referring: found.filter(({ isGlobal, refers }) => isGlobal && refers).map(formatTable),
     polymorphic: found.flatMap((table) => {
       const column = table.isGlobal ? polymorphicColumn(table.columns) : undefined
       return column === undefined ? [] : `${formatTable(table)}.${column}`

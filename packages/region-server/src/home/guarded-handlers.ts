@@ -1,13 +1,25 @@
 import { knownRegion } from '@meridian/global'
-import { isMeridianError, keyOfBytes, keyspaceName, rangeContains, tenantTypeOf } from '@meridian/topology'
-import type { Key, RangeDescriptor } from '@meridian/topology'
+import {
+  EMPTY_KEY,
+  isMeridianError,
+  keyOfBytes,
+  keyspaceName,
+  MeridianError,
+  rangeContains,
+  tenantTypeOf,
+} from '@meridian/topology'
+import type { Key, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { TierHandlers } from '../features/feature.ts'
+import { obstacleToRules } from '../residency/exposures.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { standbysUnder } from '../tenants/placement.ts'
 import type { Placement } from '../tenants/placement.ts'
 import { checkHomeCopies } from './home-copies.ts'
 
 type Handlers = TierHandlers['global']
+
+const nodesIn = ({ globalView, nodesOf }: ServerParts) =>
+  [...globalView.regions.keys()].flatMap((region) => [...(nodesOf(region) ?? [])])
 
 /**
  * @param keys only their ranges can change
@@ -20,8 +32,8 @@ async function check(
   after: (range: RangeDescriptor) => Placement | undefined,
   signal: AbortSignal,
 ): Promise<void> {
-  const { globalView, nodesOf } = server
-  const nodes = [...globalView.regions.keys()].flatMap((region) => [...(nodesOf(region) ?? [])])
+  const { globalView } = server
+  const nodes = nodesIn(server)
   const attempt = async (): Promise<void> => {
     const [{ ranges }, keyspace] = [globalView, keyspaceName(name)]
     const [first] = ranges.list(keyspace)
@@ -35,6 +47,19 @@ async function check(
   await server.ownership.seeOwnChanges(signal)
   // Only a refusal pays for a round trip: this server may lack the caller's last change.
   await attempt().catch(() => server.ownership.catchUp(signal).then(attempt))
+}
+
+async function checkExposures(
+  server: ServerParts,
+  name: string,
+  rule: readonly RegionId[],
+  signal: AbortSignal,
+): Promise<void> {
+  const first = server.globalView.ranges.find(keyspaceName(name), EMPTY_KEY)
+  if (first === undefined || tenantTypeOf(nodesIn(server), first) === undefined) return
+  await server.ownership.catchUp(signal)
+  const obstacle = await obstacleToRules(server, first.keyspace, [rule], signal)
+  if (obstacle !== undefined) throw new MeridianError('RESIDENCY_VIOLATION', obstacle)
 }
 
 /** The calls that change ranges, with the check that no tenant is parted from the global rows. Takeovers and spares need none. */
@@ -68,7 +93,10 @@ export function guardingHome(parts: () => ServerParts, handlers: Handlers): Hand
         const rule = request.regions.map((name) => knownRegion(parts(), name)).toSorted()
         const after = (range: RangeDescriptor): Placement | undefined =>
           key !== undefined && rangeContains(range, key) ? { ...range, residency: rule } : undefined
-        if (key !== undefined && rule.length > 0) await check(parts(), request.keyspace, [key], after, call.signal)
+        if (key !== undefined && rule.length > 0) {
+          await check(parts(), request.keyspace, [key], after, call.signal)
+          await checkExposures(parts(), request.keyspace, rule, call.signal)
+        }
         return residency.setResidency(request, call)
       },
     },

@@ -6,11 +6,20 @@ import type { FindCopiesResponse, KeySpan, ResidencyServiceDefinition, UnaskedPl
 import type { RegionView } from '@meridian/region'
 import { clientOf, shardClient } from '@meridian/rpc'
 import type { ChannelPool, HandlersOf } from '@meridian/rpc'
-import { allowedRegions, invalidField, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
+import {
+  allowedRegions,
+  EMPTY_KEY,
+  invalidField,
+  keyspaceName,
+  mayHold,
+  MeridianError,
+  messageOf,
+} from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RunBackupTask } from '../jobs/backup-storage.ts'
-import type { AskParts } from '../tenants/ask-owners.ts'
 import { backupHolders } from './backup-holders.ts'
+import { exposuresOf } from './exposures.ts'
+import type { ExposureParts } from './exposures.ts'
 import { findCopies, spanOf } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
 import { globalNotes } from './global-notes.ts'
@@ -32,7 +41,7 @@ export const PAGE_MAX = 1000
 const WAIT_MS = { global: 2000, holders: 4000, region: 6000 }
 
 export function reportHandlers(
-  parts: () => ReportParts & AskParts,
+  parts: () => ReportParts & ExposureParts,
 ): Pick<HandlersOf<typeof ResidencyServiceDefinition>, 'reportResidency'> {
   return {
     reportResidency: async ({ keyspace, restrictedOnly, pageSize, pageToken }, { signal }) => {
@@ -49,21 +58,35 @@ export function reportHandlers(
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
       const rest = all.filter((range) => isBehind(range, after) && !(restrictedOnly && !allowedRegions(range)))
       const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
+      const homes = ranges.flatMap((range) => exposingHome(globalView, range) ?? [])
+      const asked = [...new Set(homes)].map(async (home) => {
+        const found = await exposuresOf(server, home, signal).catch(() => undefined)
+        return [home.keyspace, found?.filter(({ reason }) => reason !== '')] as const
+      })
       const [answers, globalRows, notes] = await Promise.all([
         askRegions(server, ranges, signal),
         findGlobalRows(server, ranges, signal),
         globalNotes(server, all, 'all', signal),
       ])
       unasked.push(...[...answers.values()].flatMap((answer) => answer.unasked))
+      const exposures = new Map(await Promise.all(asked))
+      const exposed = (range: RangeDescriptor) => (exposingHome(globalView, range) ? exposures.get(range.keyspace) : [])
       const last = ranges.at(-1)
       return {
-        ranges: judgeResidency(ranges, answers, unasked, globalRows),
+        ranges: judgeResidency(ranges, answers, unasked, globalRows, exposed),
+        exposures: [...exposures.values()].flatMap((found) => found ?? []),
         unasked,
         notRestricted: [...NOT_RESTRICTED, ...notes],
         nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),
       }
     },
   }
+}
+
+/** The first range of a keyspace on PostgreSQL, if its global rows are in a region that the rule of `range` forbids. */
+function exposingHome({ ranges }: ReportParts['globalView'], range: RangeDescriptor): RangeDescriptor | undefined {
+  const home = range.pool === undefined ? undefined : ranges.find(range.keyspace, EMPTY_KEY)
+  return home && [home.owner, ...home.standbys].some((region) => !mayHold(range, region)) ? home : undefined
 }
 
 export function holdingHandlers(parts: () => ReportParts): HandlersOf<typeof HoldingServiceDefinition> {

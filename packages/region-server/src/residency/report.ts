@@ -1,7 +1,15 @@
 import { toWireRange } from '@meridian/protocol'
-import type { DataCopy, FindCopiesResponse, GlobalReferences, RangeResidency, UnaskedPlace } from '@meridian/protocol'
+import type {
+  DataCopy,
+  Exposure,
+  FindCopiesResponse,
+  GlobalReferences,
+  RangeResidency,
+  UnaskedPlace,
+} from '@meridian/protocol'
 import { allowedRegions, mayHold, regionId } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
+import { isUnconfirmed } from './exposures.ts'
 import type { GlobalRows } from './global-references.ts'
 
 export const NOT_RESTRICTED = [
@@ -18,12 +26,14 @@ export const NOT_RESTRICTED = [
  *
  * @param answers for the spans of `ranges`, in their order
  * @param globalRows for each of `ranges`, what forbidden regions have of it in global tables
+ * @param exposed the exposures that reach a region that the range forbids; undefined if they are not known
  */
 export function judgeResidency(
   ranges: readonly RangeDescriptor[],
   answers: ReadonlyMap<RegionId, FindCopiesResponse>,
   unasked: readonly UnaskedPlace[],
   globalRows: readonly (GlobalRows | undefined)[] = [],
+  exposed: (range: RangeDescriptor) => readonly Exposure[] | undefined = () => [],
 ): RangeResidency[] {
   const found = Map.groupBy(
     [...answers].flatMap(([region, { copies }]) => copies.map((copy) => ({ ...copy, region }))),
@@ -39,7 +49,7 @@ export function judgeResidency(
     }))
     return {
       range: toWireRange(range),
-      state: stateOf(range, copies, unasked, globalRows[at]?.globalReferences),
+      state: stateOf(range, copies, unasked, globalRows[at]?.globalReferences, exposed(range)),
       copies,
       globalReferences: globalRows[at]?.globalReferences,
       directory: globalRows[at]?.directory,
@@ -57,10 +67,12 @@ function stateOf(
   copies: readonly DataCopy[],
   unasked: readonly UnaskedPlace[],
   references: GlobalReferences | undefined,
+  exposures: readonly Exposure[] | undefined,
 ): string {
   if (allowedRegions(range) === undefined) return 'unrestricted'
   if (copies.some(({ forbidden }) => forbidden) || references?.tables.length) return 'violated'
-  if (references?.unknown) return 'unknown'
+  if (exposures?.some(isUnconfirmed)) return 'unconfirmed'
+  if (references?.unknown || exposures === undefined) return 'unknown'
   const mayHide = ({ region, pool }: UnaskedPlace): boolean =>
     region === '' || (!mayHold(range, regionId(region)) && (pool === undefined || pool === (range.pool ?? '')))
   return unasked.some(mayHide) ? 'unknown' : 'met'

@@ -26,13 +26,15 @@ import {
   sitesOf,
   TENANT_ORDERS_MAX,
 } from '@meridian/topology'
-import type { Key, KeyspaceName, OperationId, RangeDescriptor, SiteOf } from '@meridian/topology'
+import type { Key, KeyspaceName, OperationId, RangeDescriptor, RegionId, SiteOf } from '@meridian/topology'
 import { claimCosts } from '../home/claim-costs.ts'
 import { checkHomeCopies } from '../home/home-copies.ts'
 import type { Outcome } from '../home/home-copies.ts'
 import { breakageOf } from '../home/mixed-writes.ts'
 import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
+import { obstacleToRules } from '../residency/exposures.ts'
+import type { ExposureParts } from '../residency/exposures.ts'
 import { globalNotes } from '../residency/global-notes.ts'
 import { previewGlobalRows } from '../residency/global-references.ts'
 import type { ServerParts } from '../server-parts.ts'
@@ -84,7 +86,7 @@ interface Checked extends TenantKeyspace {
  * become part of the etcd transaction that stores the job.
  */
 export async function placeTenants(
-  server: CheckParts & PreviewParts & BeginParts,
+  server: CheckParts & PreviewParts & BeginParts & ExposureParts,
   request: PlaceTenantsRequest,
   call: Call,
   { isHome = false, isAutomatic = false, ...joined }: PlaceOptions = {},
@@ -126,12 +128,18 @@ export async function placeTenants(
   const broken = isAutomatic ? [...answer.brokenStatements, ...answer.riskyStatements] : answer.brokenStatements
   // A move that would make statements of real traffic fail, or frequent ones wait, is refused unless it is forced.
   const refusal = request.force === true ? undefined : refusalOf(broken, answer.waitingStatements)
+  const unconfirmed = await obstacleToRules(server, keyspace, narrowedRules(checked.changing), call.signal)
   // A dry run, or a request without goals, begins no job. It only reports what would stand in the way.
   if (asked === undefined || goals.length === 0) {
-    const texts = [...(refusal ? [refusal.summary] : []), ...obstacles.map(({ text }) => text)]
+    const texts = [
+      ...(unconfirmed ? [unconfirmed] : []),
+      ...(refusal ? [refusal.summary] : []),
+      ...obstacles.map(({ text }) => text),
+    ]
     return { ...answer, operation: undefined, obstacles: texts }
   }
 
+  if (unconfirmed !== undefined) throw new MeridianError('RESIDENCY_VIOLATION', unconfirmed)
   // An obstacle without `blocks` would only stall the job, which may begin all the same.
   const blocking = obstacles.find(({ blocks }) => blocks)
   if (blocking !== undefined) throw new MeridianError('RANGE_BUSY', blocking.text)
@@ -319,6 +327,12 @@ async function withoutRows(
   const named = `${empty.slice(0, NAMED_MAX).join(', ')}${empty.length > NAMED_MAX ? ', ...' : ''}`
   return empty.length === 0 ? [] : [`${counted(empty.length, 'tenant')} without rows: ${named}. Check the spelling`]
 }
+
+/** The rules that forbid a region that was allowed. A move under a rule, as in an evacuation, needs nobody's consent. */
+const narrowedRules = (goals: readonly Goal[]): (readonly RegionId[])[] =>
+  goals.flatMap(({ from, to: { residency } }) =>
+    residency === undefined || from.residency?.every((region) => residency.includes(region)) ? [] : [residency],
+  )
 
 /** The ranges of the tenants that get a residency rule, each with that rule, in order of start. */
 async function restrictedRanges(

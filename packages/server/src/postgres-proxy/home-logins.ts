@@ -164,12 +164,12 @@ export class HomeLogins {
   async #readRules(signal: AbortSignal): Promise<undefined> {
     const [own] = this.#databases()
     if (own === undefined) return
-    const rules = await this.#sourceAt(own, signal).connections.use(readAddressRules).catch(
-      (error: unknown) => {
+    const rules = await this.#sourceAt(own, signal)
+      .connections.use(readAddressRules)
+      .catch((error: unknown) => {
         if (codeOf(error) === 'P0001') throw error
         return this.#known.rules
-      },
-    )
+      })
     this.#isSaved &&= isDeepStrictEqual(rules, this.#known.rules)
     this.#known.rules = rules
   }

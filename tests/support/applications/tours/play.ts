@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { tempDir, waitFor } from '@meridian/testkit'
 import { messageOf } from '@meridian/topology'
 import { expect } from 'vitest'
+import { allowEverywhere } from '../../allow-everywhere.ts'
 import { meridianProcess } from '../../meridian-process.ts'
 import { Browser } from './browser.ts'
 import { startInstance, startPlain } from './instance.ts'
@@ -129,6 +130,7 @@ async function enter(lab: TourLab, situation: Situation, seeded: readonly Seeded
   const change = ['tenant', situation === 'moved' ? 'move' : 'restrict', `${lab.keyspace}/${key}`]
   const args = [...change, '--to', REGION_OF[tenant]]
   say(`${args.join(' ')} --dry-run\n${await lab.command([...args, '--dry-run'], 'any')}`)
+  if (situation !== 'moved') await allowEverywhere((line) => lab.command(line.split(' '), 'any'), lab.keyspace)
   await lab.command([...args, '--force'])
   await waitFor('the tenant is served', () => lab.reaches(REGION_OF[tenant], key), { timeoutMs: 120_000 })
   if (tenant === 'america') return

@@ -1,5 +1,5 @@
 import { fromWireRange } from '@meridian/protocol'
-import type { RangeResidency, UnaskedPlace } from '@meridian/protocol'
+import type { Exposure, RangeResidency, UnaskedPlace } from '@meridian/protocol'
 import { allowedRegions, counted, formatBound, formatKey, formatPlace } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
@@ -7,6 +7,7 @@ import type { Tone } from '../../print/paint.ts'
 import { endJson, endText, residencyJson } from '../../print/ranges.ts'
 import { tableLines } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
+import { exposureJson, exposureLines } from './allow.ts'
 
 const KEY_COLUMNS = [{ title: 'keyspace' }, { title: 'from' }, { title: 'to' }]
 const keyCells = (range: RangeDescriptor): string[] => [range.keyspace, formatBound(range, range.start), endText(range)]
@@ -43,6 +44,7 @@ export interface ResidencyReport {
   readonly ranges: readonly RangeResidency[]
   readonly unasked: readonly UnaskedPlace[]
   readonly notRestricted: readonly string[]
+  readonly exposures: readonly Exposure[]
 }
 
 const described = ({ ranges }: ResidencyReport) =>
@@ -57,6 +59,7 @@ const hasException = ({ state, directory }: Pick<RangeResidency, 'state' | 'dire
 
 export const reportJson = (report: ResidencyReport) => ({
   violated: countIn(report, 'violated'),
+  unconfirmed: countIn(report, 'unconfirmed'),
   unknown: countIn(report, 'unknown'),
   met: countIn(report, 'met'),
   metExceptDirectory: report.ranges.filter(hasException).length,
@@ -66,11 +69,12 @@ export const reportJson = (report: ResidencyReport) => ({
     globalReferences: found.globalReferences ?? null,
     directory: found.directory ?? null,
   })),
+  exposures: report.exposures.map(exposureJson),
   unasked: report.unasked,
   notRestricted: report.notRestricted,
 })
 
-const TONES: Readonly<Record<string, Tone>> = { met: 'good', violated: 'bad', unknown: 'bad' }
+const TONES: Readonly<Record<string, Tone>> = { met: 'good', violated: 'bad', unconfirmed: 'bad', unknown: 'bad' }
 
 /** What ends a forbidden copy of each kind. */
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -122,12 +126,13 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
     ...report.unasked.map(({ region, name, reason }) => `not asked: ${name || region || 'the global tier'}: ${reason}`),
   ]
   const remedies = Object.entries(REMEDIES).filter(([kind]) => forbidden.some((copy) => copy.kind === kind))
+  const outside = [...exposureLines(report.exposures), ...directoryLines(report)]
   return [
+    ...(outside.length === 0 ? [] : ['Stored in regions that a rule forbids:', ...outside, '']),
     ...(ranges.length === 0 ? [] : [...table, '']),
     ...findings.map((line) => layout.paint('bad', printable(line))),
     ...remedies.map(([kind, remedy]) => `${kind}: ${remedy}`),
     ...(ranges.some(({ globalReferences }) => globalReferences?.tables.length) ? [GLOBAL_ROWS_REMEDY] : []),
-    ...directoryLines(report),
     conclusion(report),
     '',
     'Not restricted:',
@@ -156,6 +161,7 @@ function conclusion(report: ResidencyReport): string {
   const counts = [
     ...(met > 0 || excepted === 0 ? [`${met} met`] : []),
     ...(excepted > 0 ? [`${excepted} met except for directory tables`] : []),
+    ...(countIn(report, 'unconfirmed') > 0 ? [`${countIn(report, 'unconfirmed')} unconfirmed`] : []),
     ...['violated', 'unknown'].map((state) => `${countIn(report, state)} ${state}`),
   ]
   return `${counted(restricted, 'range')} with a rule: ${counts.join(', ')}`

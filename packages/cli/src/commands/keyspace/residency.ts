@@ -2,7 +2,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { MeridianClient } from '@meridian/client'
 import { EXIT_CODES, fromWireRange, ResidencyServiceDefinition } from '@meridian/protocol'
-import type { RangeResidency, UnaskedPlace } from '@meridian/protocol'
+import type { Exposure, RangeResidency, UnaskedPlace } from '@meridian/protocol'
 import {
   allowedRegions,
   counted,
@@ -18,6 +18,7 @@ import type { Generation, Key, KeyspaceName, RangeDescriptor, RegionId } from '@
 import { withExamples } from '../../program/command-help.ts'
 import { connect } from '../../connection/connection.ts'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
+import { addAllow } from './allow.ts'
 import { globalRowsNote } from './global-rows.ts'
 import { expectOption, mutate, operationOption } from '../../change/mutation.ts'
 import type { MutationOptions } from '../../change/mutation.ts'
@@ -75,6 +76,8 @@ export function addResidency(program: Command): void {
     'meridian residency clear cities/FR',
   )
 
+  addAllow(group)
+
   withExamples(
     group
       .command('show')
@@ -90,7 +93,7 @@ export function addResidency(program: Command): void {
       .summary('Ask all nodes where the data is.')
       .description(
         'Asks the nodes of all regions what they have of each range, and compares that with the rules. ' +
-          `Exits with ${EXIT_CODES.findings} if a forbidden region has data, including global rows that refer to the range, or could not be asked.`,
+          `Exits with ${EXIT_CODES.findings} if a forbidden region has data, including global rows that refer to the range, has tables that nobody has allowed, or could not be asked.`,
       )
       .argument('[keyspace]', 'only this keyspace', keyspaceName)
       .option('--restricted', 'only ranges that have a rule')
@@ -171,22 +174,30 @@ async function report(context: CommandContext, keyspace: string, restrictedOnly:
   await using connection = await connect(context, { need: 'nothing' })
   const ranges: RangeResidency[] = []
   const unasked = new Map<string, UnaskedPlace>()
+  const exposures = new Map<string, Exposure>()
   for (let pageToken = ''; ;) {
     const calls = connection.client.calls.of(ResidencyServiceDefinition, callOptions(context))
     const page = await calls.reportResidency({ keyspace, restrictedOnly, pageSize: 0, pageToken })
     ranges.push(...page.ranges)
     for (const place of page.unasked) unasked.set(`${place.region} ${place.name}`, place)
+    for (const each of page.exposures) exposures.set(`${each.keyspace} ${each.name}`, each)
     pageToken = page.nextPageToken
     if (pageToken !== '') {
       terminal.progress(`${counted(ranges.length, 'range')} checked`)
       continue
     }
-    const whole = { ranges, unasked: [...unasked.values()], notRestricted: page.notRestricted }
+    const whole = {
+      ranges,
+      unasked: [...unasked.values()],
+      notRestricted: page.notRestricted,
+      exposures: [...exposures.values()],
+    }
     terminal.show(
       () => reportJson(whole),
       () => reportLines(whole, terminal.layout),
     )
-    if (countIn(whole, 'violated') + countIn(whole, 'unknown') > 0) context.exitWith(EXIT_CODES.findings)
+    if (['violated', 'unconfirmed', 'unknown'].some((state) => countIn(whole, state) > 0))
+      context.exitWith(EXIT_CODES.findings)
     return
   }
 }

@@ -17,6 +17,7 @@ import { confirm } from '../../input/confirm.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext, Program } from '../../program/program.ts'
 import { explained, findKeyspaceDatabases, loadTables, poolOf } from '../postgres/databases.ts'
+import { globalTablesGuard } from './global-guard.ts'
 import { RunVersion } from './run-version.ts'
 import { environmentOf, runTool } from './tool.ts'
 
@@ -63,6 +64,7 @@ async function runSteps(
     keyspace,
     addresses,
     chosenKinds,
+    beforeGlobal: await globalTablesGuard(context, connection.client, keyspace, chosenKinds),
     pauseMs: options.pause,
     rows: options.rows,
     clock,

@@ -8,7 +8,7 @@ import { PRIVATE_FILE, replaceFile } from '@meridian/deploy'
 import { install, keyOfTenant, quoteText, readInstallation, transaction, value, withDatabase } from '@meridian/postgres'
 import type { Database, DatabaseAddress } from '@meridian/postgres'
 import { scramSecret } from '@meridian/postgres/adopt'
-import { TenantServiceDefinition } from '@meridian/protocol'
+import { ResidencyServiceDefinition, TenantServiceDefinition } from '@meridian/protocol'
 import { EMPTY_KEY } from '@meridian/topology'
 import type { KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
 import { labDatabase } from '../../../faults/lab-database.ts'
@@ -157,8 +157,12 @@ async function beginRestriction(
   const key = keyOfTenant('bigint', tenant)
   if (hasRule(await control.lookup(keyspace, key, false, call), regions)) return undefined
   const job = newId()
-  await untilDone(waitingIn(context), `the restriction of tenant ${tenant}`, () =>
-    calls.of(TenantServiceDefinition, call).placeTenants({
+  await untilDone(waitingIn(context), `the restriction of tenant ${tenant}`, async () => {
+    // The lab's rows are made up, so all of its tables may be everywhere.
+    const residency = calls.of(ResidencyServiceDefinition, call)
+    const names = (await residency.listExposures({ keyspace })).exposures.map(({ name }) => name)
+    if (names.length > 0) await residency.allowExposures({ keyspace, names, withdraw: false })
+    await calls.of(TenantServiceDefinition, call).placeTenants({
       operation: job,
       validateOnly: false,
       keyspace,
@@ -166,8 +170,8 @@ async function beginRestriction(
       force: true,
       reason: 'for a workload',
       requester: requester(),
-    }),
-  )
+    })
+  })
   await untilDone(waitingIn(context), `a range for tenant ${tenant}`, async () => {
     if ((await control.lookup(keyspace, key, false, call)).start !== key)
       throw new Error(`see: meridian ops show ${job}`)

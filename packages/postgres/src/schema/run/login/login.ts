@@ -28,6 +28,8 @@ import type { CommitStep, Decide, Ended } from './transaction.ts'
 export interface MigrationLoginOptions extends DatabasesOptions {
   /** The user's choices of how to distribute new tables. */
   readonly chosenKinds: ChosenKinds
+  /** Gets the tables that a transaction is about to make global. If it fails, the transaction does. */
+  readonly beforeGlobal?: (tables: readonly Decision[]) => Promise<void>
   /** The option `--rows`: row changes commit in the regions that own the rows, without a pause. That is called a backfill. */
   readonly rows?: boolean | undefined
   /**
@@ -176,10 +178,13 @@ export class MigrationLogin implements Disposable {
   }
 
   /** Chooses the kinds of the tables that a transaction has created. The transaction calls this just before its commit. */
-  readonly decide: Decide = (db, before, hasRows) => {
+  readonly decide: Decide = async (db, before, hasRows) => {
     // A table that this login has made global may still become a tenant table, because tools often add foreign keys later.
     const made = this.decisions.filter(({ kind }) => kind === 'global').map(quoteTable)
-    return decideKinds(db, before, this.#options.chosenKinds, new Set(made), hasRows)
+    const decisions = await decideKinds(db, before, this.#options.chosenKinds, new Set(made), hasRows)
+    const global = decisions.filter(({ kind }) => kind === 'global')
+    if (global.length > 0) await this.#options.beforeGlobal?.(global)
+    return decisions
   }
 
   /** Reads the schema from a database that has committed the most freezes, and compares the tables of all. */

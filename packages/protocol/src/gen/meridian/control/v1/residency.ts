@@ -52,6 +52,37 @@ export interface ClearResidencyResponse {
   revision: bigint;
 }
 
+export interface ListExposuresRequest {
+  keyspace: string;
+}
+
+export interface ListExposuresResponse {
+  exposures: Exposure[];
+}
+
+/** A table with global rows, or a unique index with claims. */
+export interface Exposure {
+  keyspace: string;
+  name: string;
+  /** What it can show of a tenant. Empty: the keyspace has nothing of this name. */
+  reason: string;
+  /** Empty without an allowance, and in a cluster without identities. */
+  allowedBy: string;
+  /** Absent: nobody has allowed it. */
+  allowedWallMs?: number | undefined;
+}
+
+export interface AllowExposuresRequest {
+  keyspace: string;
+  /** They need not exist yet. */
+  names: string[];
+  /** Takes their allowances back. */
+  withdraw: boolean;
+}
+
+export interface AllowExposuresResponse {
+}
+
 export interface ReportResidencyRequest {
   /** Empty: all keyspaces. */
   keyspace: string;
@@ -72,6 +103,8 @@ export interface ReportResidencyResponse {
   notRestricted: string[];
   /** Empty: this is the last page. */
   nextPageToken: string;
+  /** Of the keyspaces on this page whose global rows are in a region that a rule forbids. */
+  exposures: Exposure[];
 }
 
 export interface RangeResidency {
@@ -80,7 +113,8 @@ export interface RangeResidency {
     | undefined;
   /**
    * "unrestricted": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in
-   * a forbidden region could not be asked. "met": all such places were asked.
+   * a forbidden region could not be asked. "unconfirmed": such a region has an exposure that nobody has allowed.
+   * "met": none of these.
    */
   state: string;
   copies: DataCopy[];
@@ -525,6 +559,291 @@ export const ClearResidencyResponse: MessageFns<ClearResidencyResponse> = {
   },
 };
 
+function createBaseListExposuresRequest(): ListExposuresRequest {
+  return { keyspace: "" };
+}
+
+export const ListExposuresRequest: MessageFns<ListExposuresRequest> = {
+  encode(message: ListExposuresRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListExposuresRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListExposuresRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListExposuresResponse(): ListExposuresResponse {
+  return { exposures: [] };
+}
+
+export const ListExposuresResponse: MessageFns<ListExposuresResponse> = {
+  encode(message: ListExposuresResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.exposures) {
+      Exposure.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListExposuresResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListExposuresResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.exposures.push(Exposure.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseExposure(): Exposure {
+  return { keyspace: "", name: "", reason: "", allowedBy: "", allowedWallMs: undefined };
+}
+
+export const Exposure: MessageFns<Exposure> = {
+  encode(message: Exposure, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.reason !== "") {
+      writer.uint32(26).string(message.reason);
+    }
+    if (message.allowedBy !== "") {
+      writer.uint32(34).string(message.allowedBy);
+    }
+    if (message.allowedWallMs !== undefined) {
+      writer.uint32(41).double(message.allowedWallMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Exposure {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExposure();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.allowedBy = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.allowedWallMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAllowExposuresRequest(): AllowExposuresRequest {
+  return { keyspace: "", names: [], withdraw: false };
+}
+
+export const AllowExposuresRequest: MessageFns<AllowExposuresRequest> = {
+  encode(message: AllowExposuresRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    for (const v of message.names) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.withdraw !== false) {
+      writer.uint32(24).bool(message.withdraw);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AllowExposuresRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAllowExposuresRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.withdraw = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAllowExposuresResponse(): AllowExposuresResponse {
+  return {};
+}
+
+export const AllowExposuresResponse: MessageFns<AllowExposuresResponse> = {
+  encode(_: AllowExposuresResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AllowExposuresResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAllowExposuresResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseReportResidencyRequest(): ReportResidencyRequest {
   return { keyspace: "", restrictedOnly: false, pageSize: 0, pageToken: "" };
 }
@@ -605,7 +924,7 @@ export const ReportResidencyRequest: MessageFns<ReportResidencyRequest> = {
 };
 
 function createBaseReportResidencyResponse(): ReportResidencyResponse {
-  return { ranges: [], unasked: [], notRestricted: [], nextPageToken: "" };
+  return { ranges: [], unasked: [], notRestricted: [], nextPageToken: "", exposures: [] };
 }
 
 export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
@@ -621,6 +940,9 @@ export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
     }
     if (message.nextPageToken !== "") {
       writer.uint32(34).string(message.nextPageToken);
+    }
+    for (const v of message.exposures) {
+      Exposure.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -668,6 +990,14 @@ export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
             }
 
             message.nextPageToken = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.exposures.push(Exposure.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1630,6 +1960,121 @@ export const ResidencyServiceDefinition = {
               110,
               99,
               121,
+            ]) as Buffer,
+          ],
+        },
+      },
+    },
+    /** Lists the tables and unique indexes of which every region stores global rows or claims, and who has allowed each. */
+    listExposures: {
+      name: "ListExposures",
+      requestType: ListExposuresRequest as typeof ListExposuresRequest,
+      requestStream: false,
+      responseType: ListExposuresResponse as typeof ListExposuresResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              36,
+              18,
+              34,
+              47,
+              118,
+              49,
+              47,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              115,
+              47,
+              123,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              125,
+              47,
+              101,
+              120,
+              112,
+              111,
+              115,
+              117,
+              114,
+              101,
+              115,
+            ]) as Buffer,
+          ],
+        },
+      },
+    },
+    /** Allows them by name. Until all are allowed, no tenant of the keyspace gets a rule. */
+    allowExposures: {
+      name: "AllowExposures",
+      requestType: AllowExposuresRequest as typeof AllowExposuresRequest,
+      requestStream: false,
+      responseType: AllowExposuresResponse as typeof AllowExposuresResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              45,
+              58,
+              1,
+              42,
+              34,
+              40,
+              47,
+              118,
+              49,
+              47,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              115,
+              47,
+              123,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              125,
+              47,
+              101,
+              120,
+              112,
+              111,
+              115,
+              117,
+              114,
+              101,
+              115,
+              58,
+              97,
+              108,
+              108,
+              111,
+              119,
             ]) as Buffer,
           ],
         },

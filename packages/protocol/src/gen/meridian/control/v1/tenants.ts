@@ -278,6 +278,8 @@ export interface DescribeTablesResponse {
     | undefined;
   /** The columns of global tables that can name a row of any table, such as "comments.record_id" beside "record_type". */
   polymorphic: string[];
+  /** The global tables with a foreign key to a table of tenants. */
+  referring: string[];
 }
 
 /** A use of `meridian postgres force-open`. Times are by the clock of the database. */
@@ -2371,6 +2373,7 @@ function createBaseDescribeTablesResponse(): DescribeTablesResponse {
     forced: [],
     promotedWallMs: undefined,
     polymorphic: [],
+    referring: [],
   };
 }
 
@@ -2396,6 +2399,9 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
     }
     for (const v of message.polymorphic) {
       writer.uint32(58).string(v!);
+    }
+    for (const v of message.referring) {
+      writer.uint32(66).string(v!);
     }
     return writer;
   },
@@ -2467,6 +2473,14 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
             }
 
             message.polymorphic.push(reader.string());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.referring.push(reader.string());
             continue;
           }
         }
