@@ -373,9 +373,9 @@ export const REFUSALS = {
   },
   'home-is-behind': {
     code: '40001',
-    when: "The transaction has to write global rows, and the home lacks this region's latest writes, to which they may refer.",
+    when: "The transaction has to write global rows, and the home is down, or lacks this region's latest writes, to which they may refer.",
     message:
-      'meridian: the transaction has to go to the home, which does not have the latest writes of this region yet',
+      'meridian: the transaction has to go to the home, which is down or does not have the latest writes of this region yet',
     hint: RETRY_OR_STATUS,
   },
   'range-without-owner': {

@@ -3,7 +3,7 @@ import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import type { FailOverRegionResponse, Operation } from '@meridian/protocol'
 import { EXIT_CODES } from '@meridian/protocol'
-import { counted, formatMs, MeridianError, operationId, regionId } from '@meridian/topology'
+import { counted, MeridianError, operationId, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
 import { confirm } from '../../input/confirm.ts'
@@ -122,8 +122,6 @@ async function failover(
     () => ({ operation: operationJson(seen), takes: takesJson(plan, candidates) }),
     () => operationPage(seen, context.now().getTime(), terminal.layout),
   )
-  for (const { range, lagMs, target } of plan)
-    if (lagMs !== undefined) terminal.note(`range ${range.rangeId}: ${target} was up to ${formatMs(lagMs)} behind`)
   terminal.note(`writes that the standbys lacked stay in ${region}. When it is back: meridian quarantine list`)
   terminal.note(`${region} may own no ranges, even when it comes back, until: meridian region return ${region}`)
   if (seen.phase !== 'done' || seen.left > 0) context.exitWith(EXIT_CODES.findings)

@@ -3,7 +3,7 @@ import { EXIT_CODES, TenantServiceDefinition } from '@meridian/protocol'
 import { keyspaceName, regionId } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
-import { connect } from '../../connection/connection.ts'
+import { connectAnywhere } from '../../connection/connection.ts'
 import { persistently } from '../../change/following.ts'
 import { homeChangeLines, homeJson, homeLines } from './print-home.ts'
 import { contextOf } from '../../program/program.ts'
@@ -48,7 +48,7 @@ export function addHome(program: Command): void {
 }
 
 async function show(context: CommandContext, keyspace: KeyspaceName): Promise<void> {
-  await using connection = await connect(context, { need: 'nothing' })
+  await using connection = await connectAnywhere(context, { need: 'nothing' })
   const home = await persistently(context, () =>
     connection.client.calls.of(TenantServiceDefinition, callOptions(context)).getHome({ keyspace }),
   )
