@@ -118,6 +118,7 @@ test('the help lists these commands', () => {
     'replication set',
     'replication show',
     'residency',
+    'residency allow',
     'residency clear',
     'residency report',
     'residency set',

@@ -16,6 +16,8 @@ export interface RoleState extends Look {
   readonly isInstalled: boolean
   /** Whether the agent can read secrets and change roles. */
   readonly hasFunctions: boolean
+  /** Whether the proxies can read the rules of pg_hba.conf. */
+  readonly hasAddressRules: boolean
   /** The secrets of the catalog, by OID. Empty if they are hidden. */
   readonly visible: ReadonlyMap<string, string | null>
   /** The rows of `meridian.role_secret`. */
@@ -24,6 +26,7 @@ export interface RoleState extends Look {
 
 const HAS_TABLES = `coalesce(has_table_privilege(to_regclass('meridian.role_secret'), 'select'), false)`
 const HEAD = `select ${HAS_TABLES} as "isInstalled", ${HAS_ROLE_FUNCTIONS} as "hasFunctions",
+  to_regproc('meridian.address_rules') is not null as "hasAddressRules",
   (select system_identifier::text from pg_control_system()) as system, floor(extract(epoch from now()) * 1000)::float8 as "nowMs"`
 const NO_RECORD: RoleRecord = { system: '', isHome: false, wanted: {}, seen: {} }
 
@@ -34,7 +37,10 @@ const withPassword = (role: ServerRole, password: string | null): ServerRole => 
 
 /** @param superuser a connection to the same server, which reads the secrets if the agent cannot yet */
 export async function readRoleState(db: Database, superuser?: Database): Promise<RoleState> {
-  const [head] = await rows<Pick<RoleState, 'isInstalled' | 'hasFunctions' | 'system' | 'nowMs'>>(db, HEAD)
+  const [head] = await rows<Pick<RoleState, 'isInstalled' | 'hasFunctions' | 'hasAddressRules' | 'system' | 'nowMs'>>(
+    db,
+    HEAD,
+  )
   if (head === undefined) throw new Error('assertion: a query without a table has no row')
   // The record comes first. A catalog that is older than the record would look like a change back.
   const record = head.isInstalled ? await value<RoleRecord>(db, 'select document from meridian.role_record') : undefined

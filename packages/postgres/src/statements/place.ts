@@ -178,7 +178,7 @@ function placeOfRoleChange(node: Node, fields: Fields): Placed {
   )
   const password = options.find(({ defname }) => defname === 'password')
   const text = password?.arg && 'String' in password.arg ? password.arg.String.sval : undefined
-  if (givesUncopied || /^md5[\da-f]{32}$/.test(text ?? '')) return { place: 'role', isUncopied: true }
+  if (givesUncopied || text === 'md5') return { place: 'role', isUncopied: true }
   if ('CreateRoleStmt' in node)
     return { place: 'role', isUncopied: text !== undefined, unless: `select 1 where ${USES_SCRAM}` }
   const listed = (fields.roles ?? fields.grantee_roles ?? []).map((each) => ('RoleSpec' in each ? each.RoleSpec : {}))

@@ -23,6 +23,8 @@ const beginsWord = (code: number): boolean =>
 const NUMBER = /0[xob]\w*|[\d_]+(?:\.(?!\.)[\d_]*)?(?:e[+-]?[\d_]+)?/iy
 /** ORMs write this for an empty list. It stays in the shape, which would otherwise be that of `1=1`. */
 const NEVER_TRUE = /(?:1 ?= ?0|0 ?= ?1)(?![\w.])/y
+/** The proxy refuses such a password, so its shape has `'md5'` in place of the hash. */
+const MD5_PASSWORD = /\bpassword\s*E?'md5[\da-f]{32}'$/i
 const DOLLAR_TAG = /\$(?:[A-Za-z_\x80-\uffff][\w\x80-\uffff]*)?\$/y
 const REST_OF_LINE = /[^\n\r]*/y
 const SPACES = /[ \t\n\r\f\v]*/y
@@ -144,7 +146,7 @@ export function scanLiterals(
     else if (code === QUOTE || (next === QUOTE && (code | LOWER_CASE) === LETTER_E)) {
       ;({ end, literal } =
         code === QUOTE ? readString(sql, at, !hasStandardStrings, decode) : readString(sql, end, true, decode))
-      placeholder = "''"
+      placeholder = literal?.length === 35 && MD5_PASSWORD.test(sql.slice(Math.max(0, at - 40), end)) ? "'md5'" : "''"
     } else if (isUnicode) {
       ;({ end, literal } = readUnicode(sql, at + 2))
       placeholder = sql.charCodeAt(at + 2) === QUOTE ? "''" : ` "${literal.replaceAll('"', '""')}" `

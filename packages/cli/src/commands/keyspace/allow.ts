@@ -24,7 +24,7 @@ export function addAllow(group: Command): void {
         `such table and index. Without names, it prints the lines that allow them, and exits with ${EXIT_CODES.findings} if there are any.`,
     )
     .argument('<keyspace>', 'a keyspace on PostgreSQL', keyspaceName)
-    .argument('[names...]', 'tables and unique indexes, also those that a migration will create')
+    .argument('[name...]', 'tables and unique indexes, also those that a migration will create')
     .option('--withdraw', 'take the allowance back; this deletes no rows')
     .option('--dry-run', 'change nothing, and show what is allowed now')
     .action(

@@ -165,6 +165,9 @@ function stepsOf({ database, admin, isSuperuser, state, differences }: Compared,
     ...differences.filter(({ change }) => change).map((each) => lineOf(database, each)),
     ...(role === undefined ? [] : [`${database}: the role ${role} should get the new password`]),
     ...(isSuperuser && !state.hasFunctions ? [`${database}: the agent should keep the roles equal from now on`] : []),
+    ...(isSuperuser && !state.hasAddressRules
+      ? [`${database}: the proxies should apply pg_hba.conf to their clients`]
+      : []),
   ]
 }
 
