@@ -54,12 +54,12 @@ it('outcomes are deleted after an hour and ended journal entries after a month; 
   expect(await keys(journalKey('' as never))).toEqual(['/journal/newer', ...kept])
   expect(await keys('/op/')).toEqual(['/op/asked', '/op/new', '/op/newer'])
 
-  for (let at = 0; at < 16; at += 1) {
-    const large = outcome(`large-${at}`, OPERATION_KEPT_MS + 1 + at, true, 'f'.repeat(ASKED_BYTES_MAX / 16))
+  for (let at = 0; at < 32; at += 1) {
+    const large = outcome(`large-${at}`, OPERATION_KEPT_MS + 1 + at, true, 'f'.repeat(ASKED_BYTES_MAX / 32))
     await s.store.txn({ guards: [], operations: [large] }, s.signal)
   }
   expect(await sweepOperations(s.store, s.signal)).toBe(2)
-  expect(await keys('/op/')).not.toContain('/op/large-15')
+  expect(await keys('/op/')).not.toContain('/op/large-31')
 
   const many = Array.from({ length: JOURNAL_KEPT_MAX }, (_, at) => takeover(BigInt(at + 10), 'done', 2000 + at))
   for (let at = 0; at < many.length; at += 100) {

@@ -9,7 +9,7 @@ import { exposuresOf } from './exposures.ts'
 import type { ExposureParts } from './exposures.ts'
 
 /** For all keyspaces together, because they share the record of the roles. */
-const NAMES_MAX = 3000
+const ALLOWANCES_BYTES_MAX = 100_000
 const NAME_BYTES_MAX = 140
 
 type AllowParts = ExposureParts & Pick<ServerParts, 'globalStore' | 'globalView' | 'ownership' | 'wallMs'>
@@ -38,8 +38,12 @@ export function allowHandlers(
           }))
           .filter((each) => each.names.length > 0)
         const allowances = withdraw ? others : [...others, given]
-        if (allowances.flatMap((each) => each.names).length <= NAMES_MAX) return { ...record, allowances }
-        throw invalidField('names', `names: a cluster allows at most ${NAMES_MAX}; withdraw those that are gone`)
+        const bytes = Buffer.byteLength(JSON.stringify(allowances.map((each) => ({ ...each, generation: 0 }))))
+        if (withdraw || bytes <= ALLOWANCES_BYTES_MAX) return { ...record, allowances }
+        throw invalidField(
+          'names',
+          `names: the allowances of a cluster have at most ${ALLOWANCES_BYTES_MAX} bytes; withdraw those that are gone`,
+        )
       }
       await server.globalView.mirror.waitFor((await changeAccess(server.globalStore, change, signal)).revision, signal)
       return {}
