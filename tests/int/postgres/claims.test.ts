@@ -346,7 +346,9 @@ async function migrate(sql: string, flags = AMPLE_PAUSE): Promise<string> {
 it('while a tenant is restricted, a migration makes a table global only if a person names it', async () => {
   const create = 'create table versions (id int primary key, item_type text, item_id bigint)'
   await expect(migrate(create)).rejects.toThrow('meridian residency allow shop versions')
-  expect(await regions.us.sql(`select from pg_class where relname = 'versions'`)).toEqual([])
+  expect(await regions.us.sql(`select from pg_tables where (schemaname, tablename) = ('public', 'versions')`)).toEqual(
+    [],
+  )
   await migrate(create, `${AMPLE_PAUSE} --global versions`)
   expect(await regions.command('residency allow shop')).toMatch(/^allowed on .*any table, in shop\n +versions$/m)
 })

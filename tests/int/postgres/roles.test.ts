@@ -369,7 +369,7 @@ it('a proxy goes by the home, also for a role that no agent has seen yet, and by
 
 it('a proxy admits the clients that pg_hba.conf admits, and those of its lines for the proxies', async () => {
   await eu.sql('create role crew; create role pilot login in role crew')
-  const file = await value(eu.admin, 'show hba_file')
+  const file = `${eu.server.dataFolder}/pg_hba.conf`
   const before = readFileSync(file, 'utf8')
   onTestFinished(() => writeFileSync(file, before))
   const lines = [

@@ -2,9 +2,7 @@ import { fromStoredSubject, toStoredSubject } from '@meridian/protocol'
 import type { Permission } from '@meridian/protocol'
 import {
   absentAs,
-  counter,
   flag,
-  generation,
   integer,
   invalidField,
   list,
@@ -14,7 +12,7 @@ import {
   RecordCodec,
   text,
 } from '@meridian/topology'
-import type { Field, Generation } from '@meridian/topology'
+import type { Field } from '@meridian/topology'
 
 /** A permission, in which `*` may stand for every resource or every action: `node:*`. */
 export type Pattern = `${string}:${string}`
@@ -67,8 +65,8 @@ export interface Proposal {
 /** A person's consent that every region stores the global rows or claims of these tables and indexes. */
 interface Allowance {
   readonly keyspace: string
-  /** Of the keyspace's first range then. A later keyspace of the same name inherits no consent. */
-  readonly generation: Generation
+  /** Of the keyspace's first range then, in decimal. A later keyspace of the same name inherits no consent. */
+  readonly generation: string
   readonly names: readonly string[]
   readonly by: string
   readonly wallMs: number
@@ -171,7 +169,7 @@ const accesses = new RecordCodec<AccessRecord>('access', {
     list(
       object<Allowance>({
         keyspace: text(),
-        generation: counter(generation),
+        generation: text(),
         names: list(text()),
         by: text(),
         wallMs: integer(),

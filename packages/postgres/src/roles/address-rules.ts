@@ -32,7 +32,7 @@ const isMember = (group: string): string => `exists (with recursive held (id) as
 /** The body of `meridian.address_rules()`. Only a superuser may read the file, whose options can have passwords. */
 export const ADDRESS_RULES_BODY: string = `
 begin
-  if exists (select from pg_hba_file_rules where error is not null) then
+  if exists (select from pg_hba_file_rules where type is null) then
     raise 'meridian: pg_hba.conf has an error; see the view pg_hba_file_rules';
   end if;
   return query select json_build_object(

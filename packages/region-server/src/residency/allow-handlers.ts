@@ -29,7 +29,13 @@ export function allowHandlers(
       const { keyspace, generation } = await homeOf(server, name, signal)
       const named = new Set(names)
       const by = caller === undefined ? '' : identityText(caller)
-      const given = { keyspace, generation, names: [...named], by, wallMs: Math.round(server.wallMs()) }
+      const given = {
+        keyspace,
+        generation: String(generation),
+        names: [...named],
+        by,
+        wallMs: Math.round(server.wallMs()),
+      }
       const change = (record: AccessRecord): AccessRecord => {
         const others = (record.allowances ?? [])
           .map((each) => ({
@@ -38,7 +44,7 @@ export function allowHandlers(
           }))
           .filter((each) => each.names.length > 0)
         const allowances = withdraw ? others : [...others, given]
-        const bytes = Buffer.byteLength(JSON.stringify(allowances.map((each) => ({ ...each, generation: 0 }))))
+        const bytes = Buffer.byteLength(JSON.stringify(allowances))
         if (withdraw || bytes <= ALLOWANCES_BYTES_MAX) return { ...record, allowances }
         throw invalidField(
           'names',

@@ -1,6 +1,14 @@
 import type { GlobalView } from '@meridian/global'
 import type { Exposure } from '@meridian/protocol'
-import { allowedRegions, counted, EMPTY_KEY, isDeletedBy, MeridianError, messageOf } from '@meridian/topology'
+import {
+  allowedRegions,
+  counted,
+  EMPTY_KEY,
+  generation,
+  isDeletedBy,
+  MeridianError,
+  messageOf,
+} from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import { agentIn } from '../tenants/ask-owners.ts'
 import type { AskParts } from '../tenants/ask-owners.ts'
@@ -59,7 +67,7 @@ export async function exposuresOf(
   const { access, deleted } = server.globalView
   const tombstone = deleted.get(keyspace)
   const allowances = (access === 'unreadable' ? [] : (access.allowances ?? [])).filter(
-    (each) => each.keyspace === keyspace && !(tombstone && isDeletedBy(tombstone, each.generation)),
+    (each) => each.keyspace === keyspace && !(tombstone && isDeletedBy(tombstone, generation(BigInt(each.generation)))),
   )
   const allowed = new Map(allowances.flatMap((each) => each.names.map((name) => [name, each] as const)))
   const order = [...Object.values(REASONS), '']
