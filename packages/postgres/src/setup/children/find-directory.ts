@@ -1,7 +1,7 @@
 import { MeridianError } from '@meridian/topology'
 import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
-import { formatTable, quoteName } from '../../db/quoting.ts'
+import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { viaColumns } from '../../db/tables-file.ts'
 import type { DirectoryTable, Tables } from '../../db/tables-file.ts'
@@ -39,8 +39,7 @@ type Lists = Pick<Tables, 'tables' | 'directory'> & { readonly keyType?: KeyType
 export async function readDirectory(db: Database, lists: Lists): Promise<Directory[]> {
   const { tables, directory = [] } = lists
   if (directory.length === 0) return []
-  const hasParents = directory.some(({ via }) => via !== undefined)
-  const relations = await readRelations(db, hasParents ? [...directory, ...tables] : directory)
+  const relations = await readRelations(db, [...directory, ...tables])
   return (await findDirectory(db, relations, lists)).map((table) => {
     if ('severity' in table) throw new MeridianError('CONFIG_INVALID', `${table.subject} ${table.message}`)
     return table
@@ -69,6 +68,11 @@ export async function findDirectory(
       if ('severity' in sharded) return refuse(sharded.message)
       if (keyType !== undefined && sharded.keyType !== keyType)
         return refuse(`has a tenant of ${sharded.tenant.type}, but the keys are of ${keyType}. Name another "column".`)
+      const better = truerColumn(sharded, column, relations, tables)
+      if (better !== undefined)
+        return refuse(
+          `names ${column} as its tenant, but the tables of tenants show that ${better} is. Correct its "column".`,
+        )
       return { ...table, ...byColumn(column), parents: [] }
     }
     const links: (Link & { parent: QualifiedName })[] = []
@@ -99,6 +103,31 @@ export async function findDirectory(
   }
   for (const listed of directory) await find(listed, [])
   return [...found.values()]
+}
+
+/**
+ * Finds another column that plainly holds the tenant, if nothing ties `column` to the tenants. With a wrong column, an erasure
+ * would delete another tenant's rows, and keep its own.
+ */
+function truerColumn(
+  table: Relation,
+  column: string,
+  relations: readonly Relation[],
+  tables: Tables['tables'],
+): string | undefined {
+  const idOf = (of: QualifiedName, name: string): string => `${quoteTable(of)}.${name}`
+  const targetsOf = (of: Relation | undefined, name: string): string[] =>
+    (of?.foreignKeys ?? []).flatMap(({ columns, target, targetColumns }) =>
+      targetColumns.filter((_, at) => columns[at] === name).map((each) => idOf(target, each)),
+    )
+  const byName = new Map(relations.map((each) => [quoteTable(each), each]))
+  const tenantKeys = new Set(
+    tables.flatMap((each) => [idOf(each, each.column), ...targetsOf(byName.get(quoteTable(each)), each.column)]),
+  )
+  const isTenant = (name: string): boolean =>
+    [idOf(table, name), ...targetsOf(table, name)].some((id) => tenantKeys.has(id)) ||
+    (name !== 'id' && tables.some((each) => each.column === name))
+  return isTenant(column) ? undefined : table.columns.find(({ name }) => isTenant(name))?.name
 }
 
 const byColumn = (column: string): TenantSource => ({

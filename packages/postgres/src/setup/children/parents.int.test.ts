@@ -16,6 +16,7 @@ import { installedTables } from '../adopt/installed-tables.ts'
 import { check } from '../check/check.ts'
 import { install, installSteps } from '../install/install.ts'
 import { uninstall } from '../install/uninstall.ts'
+import { readDirectory } from './find-directory.ts'
 
 // Tests child tables whose rows have one of several parents, a global parent, or none.
 
@@ -181,6 +182,27 @@ it('makes the only parent decide, also if it is global', async () => {
     'begin; set local session_replication_role = replica; update public.notes set t = 1 where id = 1; commit',
   )
   expect(await found(db)).toContainEqual(expect.stringMatching(/^warning notes has 1 row with a tenant, whose parent/))
+})
+
+it.each([
+  ['members', 'id', 'team'],
+  ['members', 'person', 'team'],
+  ['teams', 'owner', 'id'],
+  ['hosts', 'id', 't'],
+  ['members', 'team', undefined],
+  ['teams', 'id', undefined],
+  ['profiles', 'id', undefined],
+])('the directory table %s with the column %s is told to name %s', async (name, column, better) => {
+  const database = await server.createDatabase(
+    `${name}_${column}`,
+    `create table people (id bigint primary key); create table profiles (id bigint primary key);
+     create table teams (id bigint primary key, owner bigint references people, parent bigint references teams);
+     create table members (id bigint primary key, person bigint references people, team bigint references teams);
+     create table hosts (id bigint primary key, t bigint); create table posts (t bigint primary key references teams)`,
+  )
+  const file = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['posts'], directory: [{ name, column }] })
+  const refusal = await readDirectory(await database.connect(), file).then(() => undefined, String)
+  expect(refusal).toEqual(better && expect.stringContaining(`show that ${better} is`))
 })
 
 it('keeps the parents and the directory in a dump, which gives the columns other numbers', async () => {
