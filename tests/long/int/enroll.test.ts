@@ -53,6 +53,10 @@ regions:
   await on('h2', 'certs keep us-east --host h2 --once')
   expect(await on('h2', `certs status --dir ${join(path, 'h2/tls')}`)).toContain('2 certificates, 0 to renew')
 
-  expect(await on('h1', 'certs revoke us-east/h2')).toContain('us-east/h2 gets no new certificates')
+  await expect(on('h1', 'certs revoke us-east/h2')).rejects.toMatchObject({
+    code: 6,
+    stdout: expect.stringContaining('us-east/h2 gets no new certificates'),
+    stderr: expect.stringContaining('still has access'),
+  })
   await keep('h2')('does not know the key of this machine')
 }, 600_000)

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { aborted } from '@meridian/loop'
+import { EXIT_CODES } from '@meridian/protocol'
 import { MeridianError } from '@meridian/topology'
 import type { Command } from 'commander'
 import { REGIONS, STATE } from '../../paths.ts'
@@ -100,18 +101,22 @@ function addRevoke(certs: Command): void {
     .summary('End all tokens, and the renewals of a machine.')
     .description(
       'Runs on the first machine. Ends all tokens. The named machine gets no new certificates; those that it has stay valid ' +
-        'until they expire. If it ran a server, it has CAs: replace the root too.',
+        `until they expire, and so do its CAs if it ran a server. Only a new root ends its access, so the command exits with ${EXIT_CODES.findings}.`,
     )
     .argument('[machine]', 'REGION or REGION/HOST')
     .action(async (machine: string | undefined, { state }: Options, self: Command) => {
-      const { terminal } = contextOf(self)
+      const context = contextOf(self)
+      const { terminal } = context
       const { revokeMachine } = await import('@meridian/deploy/certs')
       const hasCa = (await asStateOwner(() => revokeMachine(state, machine))) === 'server'
       terminal.show(
         () => ({ machine: machine ?? null, hasCa }),
         () => ['all tokens have ended', ...(machine === undefined ? [] : [`${machine} gets no new certificates`])],
       )
-      if (hasCa) terminal.note('its CAs still sign: if it was stolen, go on with "meridian certs root add"')
+      if (machine === undefined) return
+      const until = hasCa ? 'its CAs still sign, also for admin' : 'its certificates are valid until they expire'
+      terminal.note(`${machine} still has access: ${until}. To end that, rotate the root: meridian certs root add`)
+      context.exitWith(EXIT_CODES.findings)
     })
   withExamples(command, 'meridian certs revoke', 'meridian certs revoke us-east/h3')
 }
