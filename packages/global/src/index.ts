@@ -1,4 +1,5 @@
 export type { AccessRecord } from './access/access-record.ts'
+/** @internal */
 export { changeAccess } from './access/access-store.ts'
 export { accessHandlers } from './access/handlers.ts'
 export { askIssuer } from './access/issuer-calls.ts'
@@ -41,6 +42,7 @@ export type { JournalEntry, TakeoverEntry, TransferEntry } from './journal/journ
 export { LeaderPlacer } from './leader-placement/leader-placer.ts'
 export { forgetOpenings } from './ownership/openings.ts'
 export type { OperationMeter } from './ownership/operation-meter.ts'
+/** @internal */
 export { unlessRepeated } from './ownership/operation-record.ts'
 export { OPERATION_KEPT_MS, runJanitor } from './journal/operation-janitor.ts'
 export { ownPage } from './ownership/shard-bounds.ts'

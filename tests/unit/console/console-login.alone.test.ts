@@ -31,7 +31,9 @@ async function approveInLab(address, groups = '') {
 }
 
 it('a login at a certified issuer names the person, returns to the view, and ends by logging out', async () => {
-  await using provider = await startOidcProvider({ bob: { email: 'bob@example.com', groups: ['sre'] } })
+  await using provider = await startOidcProvider({
+    bob: { email: 'bob@example.com', email_verified: true, groups: ['sre'] },
+  })
   const browser = browserAt(provider.url)
   expect(await browser.session()).toEqual({ canLogIn: true, isLoggedIn: false })
   const back = await provider.authorize(await browser.begin('/console/ranges?key=a%2Fb'), 'bob')

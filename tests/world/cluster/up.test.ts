@@ -294,7 +294,8 @@ describe('meridian up', () => {
     // This cluster has no database.
     for (const { name } of [...AGENT_GAUGES, ...PROXY_GAUGES]) told.add(name)
     using proxy = new ProcessMetrics({ labels: {}, gauges: [], facts: () => ({}) })
-    for (const count of [countProxyEvents, countUsage, countCrossings]) count(proxy.registry, () => ({}))
+    for (const count of [countProxyEvents, countCrossings]) count(proxy.registry, () => ({}))
+    countUsage(proxy.registry, proxy.registry)
     tell(await proxy.registry.metrics())
     for (const file of ['alerts.yaml', 'dashboard.json']) {
       const text = readFileSync(join(HOME, 'regions/monitoring', file), 'utf8')
