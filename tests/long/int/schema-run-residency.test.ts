@@ -177,6 +177,7 @@ describe('schema run --rows, with tenant 12 restricted to eu', () => {
     await shop.migrate(`create table notes (id serial primary key, tenant bigint not null, text text, copy text, size int);
       create table schema_migrations (version text primary key)`)
     await until('tenant 12 is only in eu', () => command('tenant restrict shop/12 --to eu'), MOVE_ABORTED)
+    await command('residency allow shop releases')
     await shop.regions.settled(0)
     await us.sql(`insert into notes (tenant, text) values (1, 'one')`)
     await eu.sql(`insert into notes (tenant, text) values (11, 'eleven'), (12, $1)`, [SECRET])
