@@ -53,7 +53,8 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
       const replaced = presentPause(server)
       const asked = ['pause', reason, request.forMs, request.until]
       const once = operation === undefined ? ALWAYS : await unlessRepeated(server, operation, asked, signal)
-      if (once === undefined) return { pause: replaced }
+      if (once === undefined || (operation !== undefined && pauseOf(view)?.operation === operation))
+        return { pause: replaced }
       const pause: PauseRecord = {
         reason,
         ...(caller !== undefined && { by: identityText(caller) }),

@@ -148,7 +148,10 @@ async function change(
       }
     }
     const once = await unlessRepeated(server, operation, [name, requestHash], signal)
-    if (old?.record.operation === operation) return answer(old.record, old.state)
+    if (old?.record.operation === operation) {
+      if (old.record.requestHash === requestHash) return answer(old.record, old.state)
+      throw new MeridianError('OPERATION_REUSED', `operation id ${operation} was used before for another change`)
+    }
     if (once === undefined)
       throw new MeridianError(
         'OPERATION_REUSED',
