@@ -69,6 +69,8 @@ export async function hold(
   const endMs = systemClock.nowMs() + holdMs
   const step = stepsOf(options, signal)
   using paused = new LinkedAbort(signal, interruption)
+  /** The latest refusal. It stays in the error, because a slow last attempt would otherwise hide the cause. */
+  let refusal: string | undefined
   for (;;) {
     const { version } = destinations
     // `find` returns a string, the reason, if the tenant has no database. While the proxy has no routes at all, `watchOwn`
@@ -81,14 +83,16 @@ export async function hold(
         ? { why: found, pauseMs: destinations.watchOwn(login) ? CONNECT_EVERY_MS : holdMs }
         : await attempt(found, step).catch((error: unknown) => {
             if (error instanceof SqlError && error.code !== SQLSTATE.notNow) throw error
-            return { why: `${found.clientAddress}: ${messageOf(error)}`, pauseMs: CONNECT_EVERY_MS }
+            const why = `${found.clientAddress}: ${messageOf(error)}`
+            if (error instanceof SqlError) refusal = why
+            return { why, pauseMs: CONNECT_EVERY_MS }
           })
     if (notYet instanceof ServerConnection) return notYet
     const leftMs = endMs - systemClock.nowMs()
     if (leftMs <= 0)
       throw new SqlError(
         SQLSTATE.notNow,
-        `the tenant was not available for ${formatMs(holdMs)}: ${notYet.why}`,
+        `the tenant was not available for ${formatMs(holdMs)}: ${notYet.why}${[undefined, notYet.why].includes(refusal) ? '' : `; before that, ${refusal}`}`,
         'Nothing of the waiting transaction has run. Connect again; if that fails too, see: meridian status',
       )
     if (version === destinations.version) await destinations.changed(Math.min(notYet.pauseMs, leftMs), paused.signal)
