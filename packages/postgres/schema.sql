@@ -701,6 +701,7 @@ begin
     delete from meridian.reader where node = stream ->> 'source';
     insert into meridian.reader select stream ->> 'source', global_stream where global_stream is not null;
   end if;
+  if stream ->> 'kind' = 'steady' then perform meridian.note_closed(stream ->> 'source', new.mark ->> 'closed'); end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;
   if m.barrier is not null then perform meridian.durable(); end if;
@@ -1569,6 +1570,21 @@ begin
   tenant := coalesce(tenant, '0');
   return coalesce((select (high is null or tenant < high) and (id is null or state <> 'closed') from meridian.shard
                    where low <= tenant order by low desc limit 1), false);
+end $$;
+
+CREATE FUNCTION meridian.close_tenants() RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+declare
+  closed text := (select case when bool_or(key = '*') then '*' else string_agg(distinct key, ',') end
+    from meridian.lost, unnest(closes) key where closes <> '{}');
+begin
+  perform meridian.note_closed('', closed);
+  -- A node that was removed sends no mark that would open its tenants.
+  perform meridian.end_hold(request) from meridian.mixed_hold
+    where request <= '00000000-0000-ffffffffffffffffffff' and request <> ('00000000-0000-' || left(md5(''), 20))::uuid
+      and not exists (select from meridian.stream where request = ('00000000-0000-' || left(md5(document ->> 'source'), 20))::uuid);
+  return closed;
 end $$;
 
 CREATE FUNCTION meridian.commit_mixed() RETURNS void
@@ -3311,7 +3327,8 @@ declare
   sent tid;
 begin
   if not jsonb_path_exists(document, '$.changes[*] ? (@.schema != "meridian" || @.table != "claim")') then return; end if;
-  insert into meridian.signal values ('{}', jsonb_build_object('mixed', request, 'xid', document -> 'xid')) returning ctid into sent;
+  insert into meridian.signal values ('{}', jsonb_build_object('mixed', request, 'xid', document -> 'xid', 'held', document -> 'held'))
+    returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 end $_$;
 
@@ -3394,6 +3411,21 @@ CREATE FUNCTION meridian.next_version() RETURNS bigint
 begin
   perform pg_advisory_xact_lock(1296388696, 0);
   return nextval('meridian.versions');
+end $$;
+
+CREATE FUNCTION meridian.note_closed(node text, closed text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  id uuid := ('00000000-0000-' || left(md5(node), 20))::uuid;
+begin
+  if closed is not distinct from (select keys from meridian.mixed_hold where request = id) then return; end if;
+  if closed is null then
+    perform meridian.end_hold(id);
+  else
+    insert into meridian.mixed_hold values (id, closed) on conflict (request) do update set keys = closed;
+    perform pg_notify('meridian_read_lease', case when length(closed) > 7000 then 'changed' else concat_ws(' ', 'hold', id, closed) end);
+  end if;
 end $$;
 
 CREATE FUNCTION meridian.note_copy_writer() RETURNS trigger
@@ -3858,6 +3890,7 @@ from (select (select document from meridian.copy where start_key = '') as home) 
       when 'proxySessions' then answer := case when not exists (select from meridian.proxy_session where ((pid, login) in (select a.pid, pg_get_userbyid(a.usesysid) from pg_stat_get_activity(null) a)) is not true or proxy::oid not in (select objid from pg_locks where classid = 1296388669 and locktype = 'advisory' and objsubid = 2 and granted and mode = 'ShareLock'
   and database = (select oid from pg_database where datname = current_database()))) then '' end;
       when 'quarantine' then answer := hash_array_extended(array(select t::text from (select shard, count(*) from meridian.lost group by 1 order by 1) t), 0);
+      when 'halves' then answer := case when not exists (select from meridian.lost where closes <> '{}') then '' end;
       when 'mixedWrites' then answer := case when not exists (select from meridian.mixed_write)
         and not exists (select from meridian.tenant_change) then '' end;
       when 'materializedViews' then answer := case when not exists (select from pg_class where relkind = 'm') then '' end;
@@ -4510,9 +4543,10 @@ CREATE FUNCTION meridian.send_mark(news jsonb) RETURNS void
     AS $$
 declare
   sent tid;
+  closed text := meridian.close_tenants();
 begin
   insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes()
-      || jsonb_build_object('echoes', meridian.echoes(), 'global_stream', (select coalesce(stream, '') from meridian.copy
+      || jsonb_build_object('echoes', meridian.echoes(), 'closed', closed, 'global_stream', (select coalesce(stream, '') from meridian.copy
   where start_key = '' and document is not null and document -> 'isEmpty' is null)), news
     from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
@@ -5843,6 +5877,7 @@ CREATE TABLE meridian.lost (
     committed_ms double precision NOT NULL,
     document text NOT NULL,
     statements text NOT NULL,
+    closes text[],
     saved_at text
 );
 
@@ -6743,6 +6778,8 @@ ALTER TABLE ONLY meridian.worker_restart
 CREATE INDEX copy_stream ON meridian.copy USING btree (COALESCE(stream, ''::text)) WHERE ((document IS NOT NULL) AND ((document -> 'refusal'::text) IS NULL) AND ((document ->> 'state'::text) = 'following'::text) AND ((document #> '{unproven,difference}'::text[]) IS NULL));
 
 CREATE INDEX copy_version ON meridian.copy USING btree (version);
+
+CREATE INDEX lost_halves ON meridian.lost USING btree (n) WHERE (closes <> '{}'::text[]);
 
 CREATE INDEX lost_saved ON meridian.lost USING btree (shard) WHERE (saved_at IS NOT NULL);
 

@@ -222,7 +222,7 @@ describe.each(['us', 'eu'] as const)('with synchronous mode in %s', (name) => {
 describe('a takeover', () => {
   const servers = sharedServers(3)
 
-  it('of the home lists a half that was only prepared, which is not acknowledged', async () => {
+  it('of the home leaves a commit unacknowledged, whose origin repeats its global rows at the new home', async () => {
     await using shop = await startMixed({ servers: servers.slice(0, 2) })
     const { us, eu } = shop
     await shop.works()
@@ -230,6 +230,7 @@ describe('a takeover', () => {
     await shop.failOver('us')
     await shop.fenceOpen(eu, 0)
     await shop.until('the tenant is free', async () => (await eu.sql('table meridian.mixed_hold')).length === 0)
+    expect(await shop.idsAt(eu, 'users')).toContain(id)
     await shop.works()
     await shop.until(
       'the lease ends',
@@ -238,9 +239,31 @@ describe('a takeover', () => {
     await shop.command('quarantine list shop --timeout 3s', [6])
     shop.cutOff('us', false)
     expect(await answer).toMatch(/^08007 /)
-    for (const choice of ['shop', '--outage us']) expect(await shop.listed(choice)).toEqual([`insert users ${id}`])
-    await eu.sql(await shop.command('quarantine list --outage us --sql'))
+    await shop.until('nothing is listed', async () => (await shop.listed('shop')).length === 0)
     expect(await shop.expectAtomic()).toContain(id)
+  })
+
+  it('of the home closes the tenant of a commit whose row has changed since, and lists that once', async () => {
+    await using shop = await startMixed({ servers: servers.slice(0, 2) })
+    const { us, eu, faults } = shop
+    await us.sql('insert into counters values (1, 0)')
+    await shop.works()
+    const update = 'insert into seats values (57, $id); update counters set n = 1'
+    const { id } = await shop.signUpUntil('prepared', () => shop.cutOff('us', true), update)
+    faults.failing = /insert into meridian.mixed_receipt/
+    await shop.failOver('us')
+    await shop.fenceOpen(eu, 0)
+    await eu.sql('update counters set n = 2')
+    faults.failing = undefined
+    await shop.noted(eu, /^closed tenants: 57\. .* a row of counters has changed since/)
+    shop.cutOff('us', false)
+    await shop.noted(us, /^closed tenants: 57\./)
+    for (const choice of ['shop', '--outage us'])
+      expect((await shop.listed(choice)).toSorted(), choice).toEqual([`insert users ${id}`, 'update counters 1'])
+    await eu.sql('update counters set n = 0')
+    await shop.until('nothing is listed', async () => (await shop.listed('shop')).length === 0)
+    expect(await eu.sql('select n from counters')).toEqual([{ n: 1 }])
+    await shop.until('the tenant is free', async () => (await us.sql('table meridian.mixed_hold')).length === 0)
   })
 
   it('of the origin by a third region lists each missing half, and nothing of an undecided commit', async () => {

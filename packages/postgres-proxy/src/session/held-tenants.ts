@@ -4,7 +4,10 @@
 //
 // A transaction that has written may have locked a global row, as by a foreign key, for which the returning rows wait. So it goes
 // on until it uses global rows too, and then waits only briefly. Plain inserts go on likewise, so that sign-ups can overlap.
+//
+// A tenant is closed, by a hold that lasts, if a takeover has lost the global rows. Only plain inserts go on then.
 
+import { MIXED_HOLD } from '@meridian/postgres'
 import { namedBy } from '@meridian/postgres/statements'
 import type { AnalyzedText } from '@meridian/postgres/statements'
 import type { MixedHolds, Tenants } from '../mixed-holds.ts'
@@ -22,6 +25,13 @@ const WRITER_MS_MAX = 2_000
 const MESSAGE = 'meridian: the global rows of another transaction of this tenant have not come back from the home yet'
 const IS_LATE = new SqlError(SQLSTATE.notNow, MESSAGE, 'Run the statement again later. See: meridian status')
 const GIVES_WAY = new SqlError(SQLSTATE.tryAgain, MESSAGE, 'Run the transaction again.')
+const IS_CLOSED = new SqlError(
+  SQLSTATE.notNow,
+  'meridian: the statement can use a tenant that is closed, because a takeover has lost the global rows of one of its transactions',
+  'An operator has to repeat that transaction, or to accept its loss. See: meridian status',
+)
+
+const closes = (requests: readonly string[]): boolean => requests.some((id) => id.startsWith(MIXED_HOLD.closure))
 
 interface Encounters {
   /** The requests whose tenants the transaction has used without waiting. */
@@ -49,7 +59,9 @@ function waitFor(
   if (holding().length === 0) return undefined
   const until = async (signal: AbortSignal): Promise<void> => {
     const ms = Math.min(upstream.options.holdMs, isWriter ? WRITER_MS_MAX : Infinity)
-    if (!(await holds.awaitEnd(holding, ms, signal))) throw isWriter ? GIVES_WAY : IS_LATE
+    if (await holds.awaitEnd(holding, ms, signal)) return
+    if (closes(holding())) throw IS_CLOSED
+    throw isWriter ? GIVES_WAY : IS_LATE
   }
   return { kind: 'wait', until }
 }
@@ -83,7 +95,7 @@ export function admitDuringHolds(session: SessionContext, statement: Statement):
   const { touches, isOpaque, onlyInserts, insertsGlobalRow } = analyzed.analysis
   const isWriter = record.mayHaveWritten || record.hasLocked || transaction.globalWrite.table !== undefined
   const usesGlobal = isOpaque || (touches.has('global') && insertsGlobalRow !== true)
-  const mayPass = !usesGlobal && (isWriter || onlyInserts === true)
+  const mayPass = !usesGlobal && (onlyInserts === true || (isWriter && !closes(holds.on(tenants))))
   const holding = (): string[] => [
     ...holds.on(tenants),
     ...(usesGlobal ? [...passed].filter((request) => holds.has(request)) : []),

@@ -18,6 +18,7 @@ import type { Watch } from '../pulse/watch.ts'
 import { SchemaTarget } from '../schema/apply/target/schema-target.ts'
 import { MigrationRecovery } from '../schema/run/recover.ts'
 import { IdFollower } from '../streams/ids/follow-ids.ts'
+import { Completer } from '../streams/lost/completer.ts'
 import { forgottenWriter } from '../streams/plan/writers.ts'
 import { StandbySlotWatch } from '../streams/standby-slot-watch.ts'
 import { finishUpgrade } from '../streams/upgrade/convert.ts'
@@ -75,6 +76,12 @@ const quarantine: Open = (run) => ({
     },
   ],
 })
+
+/** Completes the transactions whose global rows a takeover has lost, and reports the tenants that stay closed. */
+const halves: Open = ({ session, reconciler: { peers } }, { config: { nodeId: self, clock, log } }) => {
+  const completer = new Completer({ self, session, peers, clock, log })
+  return { watches: [completer.watch], breaches: () => completer.notes }
+}
 
 /** Looks after the tables that one region writes and all regions have, and after the ids of new tenants. */
 const globalTables: Open = (run, { config: { database: address, clock, log } }) => {
@@ -188,6 +195,7 @@ export const FEATURES: readonly Open[] = [
   streams,
   standbySlots,
   quarantine,
+  halves,
   globalTables,
   readers,
   mixedTransactions,

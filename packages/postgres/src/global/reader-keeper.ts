@@ -221,10 +221,8 @@ export class ReaderKeeper {
       const call = { timeoutMs: ANSWER_MS_MAX, signal }
       const { revision } = await this.#ask((client) => client.setReaders({ ...request, list: next }, call))
       this.#own = { revision, ownership }
-      log.info(
-        { readers: plan.readers.map((each) => each.nodeId + (each.leaving ? ' (leaving)' : '')) },
-        'readers listed',
-      )
+      const readers = plan.readers.map((each) => each.nodeId + (each.leaving ? ' (leaving)' : ''))
+      log.info({ readers, isTakeable: next.takeableGeneration > 0n }, 'readers listed')
     }
     for (const node of this.#joins.keys())
       if (!plan.joining.some((each) => each.nodeId === node)) this.#joins.delete(node)

@@ -181,7 +181,10 @@ export class Coordinator {
       storeVote: (vote) => store.storeVote(id, vote),
       decision: ({ gid }) => store.awaitDecision(id, gid, signal),
       finish: async ({ home, gid }, decision) => {
-        if (request.needsHold && this.#failures.has(id)) await store.endHoldIfReplaced(id, home)
+        const listIfReplaced = async (): Promise<void> => {
+          if (request.needsHold && decision === 'commit') await store.listIfReplaced(id, home, session.state.keyType)
+        }
+        if (this.#failures.has(id) || !peers.has(home)) await listIfReplaced()
         // A former home that has been removed will never answer.
         if (!peers.has(home)) return 'aborted'
         const link = this.#linkTo(home, signal)
@@ -189,7 +192,9 @@ export class Coordinator {
         // change is left out for it, and the value would stay reserved. Unless the home is known to be newer (`hasMerged`), the
         // agent therefore frees the claim later, by comparing all claims with their rows (a repair).
         if (request.hasUnseenClaims && !link.hasMerged(id)) await store.askForRepair()
-        return await link.finish(request, gid, decision)
+        const outcome = await link.finish(request, gid, decision)
+        if (outcome === 'unsure') await listIfReplaced()
+        return outcome
       },
       storeOutcome: (outcome) => store.storeOutcome(id, outcome, session.state.keyType),
     })

@@ -129,7 +129,7 @@ export const KEEP_INDEX_PLANS =
 /** Reads each {@link Request} of the ids $1 that has no outcome. */
 const READ = `select id, (meridian.now_ms() - at_ms)::float8 as "ageMs", document::text, document -> 'tenant' as tenant, vote is not null as "hasVote",
     ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", ${IS_MERGED} as "isMerged", ${HAS_UNSEEN_CLAIMS} as "hasUnseenClaims",
-    document ->> 'held' is not null as "needsHold",
+    document ->> 'held' is not null and not document ? 'isListed' as "needsHold",
     refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
   from meridian.mixed_request where id = any($1::uuid[]) and outcome is null order by at_ms`
 /**
@@ -249,12 +249,19 @@ export class RequestStore {
   }
 
   /**
-   * Ends the hold if another database has taken the global rows over from `home`. They will not come back then, and the
-   * quarantine lists them when that home returns.
+   * Call it for a committed transaction. If another database has taken the global rows over from `home`, they may never come
+   * back. They go into the quarantine then, which closes their tenants in place of the hold (`streams/lost/halves.ts`).
    */
-  async endHoldIfReplaced(id: string, home: string): Promise<void> {
+  async listIfReplaced(id: string, home: string, type: KeyType): Promise<void> {
     const now = await this.readHome()
-    if (now !== undefined && (now.home === null ? now.isHere : now.home !== home)) await this.endHold(id)
+    if (now === undefined || (now.home === null ? !now.isHere : now.home === home)) return
+    await this.#connections.use((db) =>
+      durably(db, async () => {
+        await db.query(`select from meridian.mark where shard = '' and term = '' for update`)
+        await listAsLost(db, type, id, 'home')
+        await db.query('select meridian.close_tenants(), meridian.end_hold($1)', [id])
+      }),
+    )
   }
 
   async endHold(id: string): Promise<void> {
@@ -294,7 +301,7 @@ export class RequestStore {
     if (outcome !== 'lost') return void (await this.#storeOutcome({ id, outcome }))
     await this.#connections.use((db) =>
       durably(db, async () => {
-        await listAsLost(db, type, id)
+        await listAsLost(db, type, id, 'tenant')
         await db.query(STORE_OUTCOMES, [[id], [outcome]])
       }),
     )
@@ -308,17 +315,20 @@ export class RequestStore {
 const idsOf = (items: readonly { readonly id: string }[]): string[] => items.map(({ id }) => id)
 
 /**
- * Adds the global rows of a request with the outcome `lost` to the quarantine, the table `meridian.lost`. The entry has:
+ * Adds the global rows of a request to the quarantine, the table `meridian.lost`, unless they were listed before. The entry has:
  *
  * - The first shard (`first`), to which global rows belong.
  * - The tenant, and its generation here (`owned`), a number that rises with each new owner and so identifies the failover.
  * - The time of the request, so that it is listed before the tenant's rows of the same transaction.
  * - The changes, and an SQL script that repeats them.
+ *
+ * @param taken what a takeover has taken. After that of the home, the entry has no tenant and no generation, and closes tenants
  */
-async function listAsLost(db: Database, type: KeyType, id: string): Promise<void> {
+async function listAsLost(db: Database, type: KeyType, id: string, taken: 'tenant' | 'home'): Promise<void> {
   const tables = [...(await tableFacts(db)).values()]
-  const sql = 'select document from meridian.mixed_request where id = $1 for update'
-  const request = await value<{ tenant: string | null; changes: ChangedRow[] }>(db, sql, [id])
+  const sql = `update meridian.mixed_request set document = document || '{"isListed": true}'
+    where id = $1 and not document ? 'isListed' returning document`
+  const request = await value<{ tenant: string | null; held?: string; changes: ChangedRow[] }>(db, sql, [id])
   // Global rows count as rows of the home tenant, the lowest value of the tenant column's type.
   const tenant = request?.tenant ?? homeTenant(type)
   // Meridian's own rows, such as claims, are left out, except for tombstones, which record the keys of deleted global rows.
@@ -326,14 +336,16 @@ async function listAsLost(db: Database, type: KeyType, id: string): Promise<void
     .filter(({ schema, table }) => schema !== 'meridian' || table === 'tombstone')
     .map((row) => changeOf(row, tables, homeTenant(type)))
   if (changes.length === 0) return
+  const [ofTenant, closes] = taken === 'tenant' ? [tenant] : [undefined, request?.held?.split(',')]
   const { rowCount } = await db.query(
-    `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
-     select shard, generation, generation + 1, document ->> 'xid', at_ms, $2, $3 from meridian.mixed_request,
+    `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements, closes)
+     select shard, case when $5::text[] is null then generation else 0 end, case when $5 is null then generation + 1 else 0 end,
+       document ->> 'xid', at_ms, $2, $3, $5 from meridian.mixed_request,
        (select document ->> 'shard' as shard from meridian.copy where document is not null order by start_key limit 1) first,
        (select coalesce(document #>> '{position,generation}', '1')::bigint as generation from meridian.copy
         where start_key <= ${keySql(type, '$4::text')} order by start_key desc limit 1) owned
      where id = $1`,
-    [id, JSON.stringify({ changes, ofTenant: tenant, request: id }), scriptOf(changes, tables), tenant],
+    [id, JSON.stringify({ changes, ofTenant, request: id }), scriptOf(changes, tables), tenant, closes],
   )
   if (rowCount === 0)
     throw new Error('its global rows are lost, and this database has no range under which to list them')

@@ -41,7 +41,8 @@ import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
  * region, `attempt` identifies an unfinished one, and `probed_at` is the time of its last test write.
  *
  * In `meridian.lost`, `shard` is the range of tenants. A range's generation rises with each new owner, so `generation` and
- * `superseded_by` identify the failover that lost the transaction.
+ * `superseded_by` identify the failover that lost the transaction. `closes` has the keys of the tenants that are closed until
+ * the home has its rows (`streams/lost/halves.ts`).
  *
  * A standby name with `meridian_` in `synchronous_standby_names` is a subscription of another region.
  *
@@ -78,6 +79,8 @@ create table if not exists meridian.lost (
   statements text not null,
   primary key (shard, n)
 );
+alter table meridian.lost add if not exists closes text[];
+create index if not exists lost_halves on meridian.lost (n) where closes <> '{}';
 
 create or replace function meridian.timeline() returns text language sql volatile
   return left(pg_walfile_name(pg_current_wal_insert_lsn()), 8);

@@ -10,7 +10,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   begin_holds bound
   assign_claim can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
   claim_branches claim_key claim_values compile_claims create_claim_trigger
-  claims_for commit_mixed compile_child compile_children continues copies_in coverage
+  claims_for close_tenants commit_mixed compile_child compile_children continues copies_in coverage
   decision_for doubt durable
   echoes end_blocker end_hold end_stream exempt_names
   first_gap follow follow_exemptions follow_value
@@ -20,7 +20,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   keep_barrier key_condition keys_to_tenants
   lacking_readers leave_update_of list_sources log_changed_keys look_for_changes
   mark_cascade may_be_refused may_change_claim merge_claim missing_claim_triggers
-  name_mixed names_of net_changes next_mark next_of next_version note_copy_writer note_due_references note_duplicate_handling note_restart note_unclaimed
+  name_mixed names_of net_changes next_mark next_of next_version note_closed note_copy_writer note_due_references note_duplicate_handling note_restart note_unclaimed
   only_agent open_request outdated_claim_copies outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
   raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents retry_duplicate

@@ -23,14 +23,14 @@ export function isChosen(lost: WholeTransaction, { tenants, outage }: Choice): b
   const isOfOutage = (keys: LostKeys): boolean => {
     if (outage === undefined) return true
     const { region, taken } = outage
+    const isKeptThere = lost.keepers.some((each) => each.region === region)
     for (let at = Math.max(0, lastAtOrBelow(taken, keys.start)); ; at++) {
       const each = taken[at]
       if (each === undefined || !endsAfter(keys, each)) return false
       if (!endsAfter(each, keys)) continue
       // An entry `unlisted` may know no successor. A standby makes one if it had more of the last term than the new owner.
       if (lost.unlisted !== undefined && each.generation === keys.generation + 1n) return true
-      if (lost.region === region && keys.generation < each.generation && each.generation <= keys.supersededBy)
-        return true
+      if (isKeptThere && keys.generation < each.generation && each.generation <= keys.supersededBy) return true
     }
   }
   const isOfTenant = (keys: KeyRange): boolean => tenants.length === 0 || tenants.some((each) => overlap(each, keys))

@@ -9,19 +9,24 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 // 1. Before the origin's agent stores the vote that allows the commit, it inserts a hold, and notifies the proxies. It waits until
 //    each has confirmed that, or has lost its read lease. A poll for a new lease returns all holds.
 // 2. The proxies let the statements wait that could see a held tenant (`postgres-proxy/src/session/held-tenants.ts`).
-// 3. The apply worker ends the hold in the commit that brings the global rows. The request's outcome ends it too, and so
-//    does a takeover of the home.
+// 3. The apply worker ends the hold in the commit that brings the global rows. The request's outcome ends it too.
 //
 // Overlapping holds could keep a statement waiting for ever. Its proxy then asks for a gap, for which new holds wait.
+//
+// If a takeover has lost the global rows, a lasting hold closes the tenant (`streams/lost/halves.ts`). Each mark (heartbeat row)
+// has the keys that its sender has closed, so copies and later owners have that hold too, under an id for each sender.
 
 const GAP_LOCK = `${BASE_LOCKS + 41}, 0`
 /** The payload of a notification has at most 8,000 bytes. */
 const KEYS_BYTES_MAX = 7_000
+const CLOSURE = '00000000-0000-'
 
 /** What proxies need to know of holds. */
 export const MIXED_HOLD = {
   /** Stands for the keys of a transaction with too many tenants to list. Other keys are in hex after an x, with commas between. */
   all: '*',
+  /** How the ids of the holds begin that close tenants. */
+  closure: CLOSURE,
   askForGapSql: `select pg_advisory_lock_shared(${GAP_LOCK})`,
   endGapSql: `select pg_advisory_unlock_shared(${GAP_LOCK})`,
 } as const
@@ -34,6 +39,9 @@ export const heldKeysSql = (type: KeyType): string => `(
 
 /** SQL for an object with the keys of all holds, by their requests. */
 export const ALL_HOLDS = `(select jsonb_object_agg(request, keys) from meridian.mixed_hold)`
+
+/** SQL for the id of the hold on the tenants that a node has closed. This database's own name is empty. */
+const closureOf = (node: string): string => `('${CLOSURE}' || left(md5(${node}), 20))::uuid`
 
 /** The script is idempotent. It notifies `hold REQUEST KEYS` and `free REQUEST` on the `channel` of the read leases. */
 export const holdSql = (channel: string): string => `
@@ -57,4 +65,31 @@ create or replace function meridian.end_hold(ended uuid) returns void language p
 begin
   delete from meridian.mixed_hold where request = ended;
   if found then perform pg_notify('${channel}', 'free ' || ended); end if;
+end $$;
+
+create or replace function meridian.note_closed(node text, closed text) returns void language plpgsql as $$
+declare
+  id uuid := ${closureOf('node')};
+begin
+  if closed is not distinct from (select keys from meridian.mixed_hold where request = id) then return; end if;
+  if closed is null then
+    perform meridian.end_hold(id);
+  else
+    insert into meridian.mixed_hold values (id, closed) on conflict (request) do update set keys = closed;
+    perform pg_notify('${channel}', case when length(closed) > ${KEYS_BYTES_MAX} then 'changed' else concat_ws(' ', 'hold', id, closed) end);
+  end if;
+end $$;
+
+-- Holds the tenants that this database's quarantine closes, and returns their keys. The caller must have locked its own mark.
+create or replace function meridian.close_tenants() returns text language plpgsql as $$
+declare
+  closed text := (select case when bool_or(key = '${MIXED_HOLD.all}') then '${MIXED_HOLD.all}' else string_agg(distinct key, ',') end
+    from meridian.lost, unnest(closes) key where closes <> '{}');
+begin
+  perform meridian.note_closed('', closed);
+  -- A node that was removed sends no mark that would open its tenants.
+  perform meridian.end_hold(request) from meridian.mixed_hold
+    where request <= '${CLOSURE}${'f'.repeat(20)}' and request <> ${closureOf("''")}
+      and not exists (select from meridian.stream where request = ${closureOf("document ->> 'source'")});
+  return closed;
 end $$;`

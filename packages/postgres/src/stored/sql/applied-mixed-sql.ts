@@ -17,7 +17,8 @@ declare
   sent tid;
 begin
   if not jsonb_path_exists(document, '$.changes[*] ? (@.schema != "meridian" || @.table != "claim")') then return; end if;
-  insert into meridian.signal values ('{}', jsonb_build_object('mixed', request, 'xid', document -> 'xid')) returning ctid into sent;
+  insert into meridian.signal values ('{}', jsonb_build_object('mixed', request, 'xid', document -> 'xid', 'held', document -> 'held'))
+    returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 end $$;
 

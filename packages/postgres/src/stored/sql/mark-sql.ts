@@ -68,9 +68,10 @@ end $$;
 create or replace function meridian.send_mark(news jsonb) returns void language plpgsql set enable_seqscan = off set jit = off as $$
 declare
   sent tid;
+  closed text := meridian.close_tenants();
 begin
   insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes()
-      || jsonb_build_object('echoes', meridian.echoes(), '${GLOBAL_ROWS_KEY}', ${GLOBAL_ROWS_STREAM}), news
+      || jsonb_build_object('echoes', meridian.echoes(), 'closed', closed, '${GLOBAL_ROWS_KEY}', ${GLOBAL_ROWS_STREAM}), news
     from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
   delete from meridian.signal where ctid = sent;

@@ -99,6 +99,7 @@ export const INPUTS = {
   },
   proxySessions: { everyMs: 500, sql: whileAny(`meridian.proxy_session where ${HAS_ENDED} or ${IS_PROXY_ABSENT}`) },
   quarantine: { everyMs: 5_000, sql: contentsOf('(select shard, count(*) from meridian.lost group by 1 order by 1)') },
+  halves: { everyMs: 500, sql: whileAny(`meridian.lost where closes <> '{}'`) },
   mixedWrites: { everyMs: 5_000, sql: whileAny('meridian.mixed_write', 'meridian.tenant_change') },
   materializedViews: { everyMs: 5_000, sql: whileAny(`pg_class where relkind = 'm'`) },
   physicalStandbys: {

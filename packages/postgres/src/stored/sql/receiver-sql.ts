@@ -209,6 +209,7 @@ begin
     delete from meridian.reader where node = stream ->> 'source';
     insert into meridian.reader select stream ->> 'source', global_stream where global_stream is not null;
   end if;
+  if stream ->> 'kind' = 'steady' then perform meridian.note_closed(stream ->> 'source', new.mark ->> 'closed'); end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;
   if m.barrier is not null then perform meridian.durable(); end if;

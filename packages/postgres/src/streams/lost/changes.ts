@@ -9,7 +9,7 @@ import type { Relation, RowMessage, Tuple } from './pgoutput.ts'
 // owner, and lists them for the operator. This file turns one pgoutput row message into the JSON form of that list.
 
 /** Values as PostgreSQL prints them, by column. */
-type Row = Readonly<Record<string, string | null>>
+export type Row = Readonly<Record<string, string | null>>
 
 /** One changed row, as the list of lost transactions shows it. */
 export interface Change {

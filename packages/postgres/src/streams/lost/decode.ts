@@ -6,8 +6,11 @@ import type { KeyType } from '../../db/keys.ts'
 import { CLAIMS } from '../../db/tables-file.ts'
 import { hasHome } from '../../stored/home-keys.ts'
 import { readInstallation } from '../../stored/installation.ts'
+import { ALL_ROWS, MARKS } from '../../stored/names.ts'
 import { changeOf, DROPPED, tableFacts } from './changes.ts'
 import type { Change } from './changes.ts'
+import { heldKey } from './halves.ts'
+import type { Rest } from './halves.ts'
 import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
 import { scriptOf } from './script.ts'
@@ -63,14 +66,21 @@ interface Piece<P extends Part = Part> {
   readonly changes: ReadonlyMap<number, Change>
   /** The script that replays the changes. */
   readonly statements: string
+  /** It is shared by the pieces of a transaction, and complete only after the last. */
+  readonly rest: Rest
 }
 
-/** Decodes the lost changes of these parts, in commit order. Call it in a transaction with the settings {@link OUTPUT}. */
+/**
+ * Decodes the lost changes of these parts, in commit order. Call it in a transaction with the settings {@link OUTPUT}.
+ *
+ * @param findsRest whether to fill in {@link Piece.rest}
+ */
 export async function* decodeLost<P extends Part>(
   db: Database,
   slot: string,
   parts: readonly P[],
   lsnOf: LsnOf,
+  findsRest = false,
 ): AsyncGenerator<Piece<P>> {
   const { keyType } = await readInstallation(db)
   const tables = await tableFacts(db)
@@ -79,10 +89,11 @@ export async function* decodeLost<P extends Part>(
   const found = new Map<P, Map<number, Change>>()
   const changesOf = (part: P): Map<number, Change> => getOrInsert(found, part, () => new Map())
   let commit: Commit = { commitLsn: 0, committedMs: 0, xid: 0 }
+  let rest: Rest = { keys: new Set() }
   let place = 0
   let chars = 0
-  for await (const message of peekMessages(db, slot)) {
-    if (message.kind === 'begin') [commit, place] = [message, 0]
+  for await (const message of peekMessages(db, slot, undefined, findsRest ? `${ALL_ROWS},${MARKS}` : ALL_ROWS)) {
+    if (message.kind === 'begin') [commit, rest, place] = [message, { keys: new Set() }, 0]
     else if (message.kind === 'origin') commit = { ...commit, origin: message }
     else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
     const lsn = lsnOf(commit)
@@ -90,14 +101,24 @@ export async function* decodeLost<P extends Part>(
     if ('oid' in message) {
       const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
       if (relation === undefined) continue
+      if (relation.schema === 'meridian' && relation.name === 'signal') {
+        // The global rows of another database's transaction come with this news (`applied-mixed-sql.ts`).
+        const news = changeOf(message, relation, table, keyType).new?.news
+        const { mixed, held } = JSON.parse(news ?? '{}') as { mixed?: string; held?: string | null }
+        if (mixed !== undefined) rest.request = mixed
+        for (const key of held?.split(',') ?? []) rest.keys.add(key)
+        continue
+      }
       if (relation.schema === CLAIMS.schema && relation.name === CLAIMS.name) {
         for (const part of parts) if (hasHome(keyType, part) && isLost(part, lsn)) changesOf(part)
         continue
       }
       for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
         place += 1
-        for (const part of partsOf(change, keyType, parts)) {
-          if (!isLost(part, lsn)) continue
+        const losing = partsOf(change, keyType, parts).filter((part) => isLost(part, lsn))
+        if (findsRest && losing.length === 0 && change.tenant !== null)
+          rest.keys.add(heldKey(keyOfTenant(keyType, change.tenant)))
+        for (const part of losing) {
           changesOf(part).set(place, change)
           // Count twice, because the change's SQL statement is about as long as its JSON.
           chars += 2 * JSON.stringify(change).length
@@ -107,7 +128,7 @@ export async function* decodeLost<P extends Part>(
     // Yield at each commit, and inside a transaction that is too large for one piece.
     if (message.kind !== 'commit' && chars < PIECE_CHARS_MAX) continue
     for (const [part, changes] of found)
-      yield { part, commit, lsn, changes, statements: scriptOf([...changes.values()], [...tables.values()]) }
+      yield { part, commit, lsn, changes, rest, statements: scriptOf([...changes.values()], [...tables.values()]) }
     found.clear()
     chars = 0
   }
@@ -118,7 +139,7 @@ interface Identity {
   readonly id: string
   readonly source?: NodeId
   /** The id of a mixed transaction's request, if these are its global rows. */
-  readonly request?: string
+  readonly request?: string | undefined
 }
 
 /** A row of the quarantine. */

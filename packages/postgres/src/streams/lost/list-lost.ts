@@ -1,7 +1,9 @@
 import { keyBytes } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { byStart, keysOf } from '../../db/key-sets.ts'
+import { value } from '../../db/connection.ts'
+import { byStart, holds, keysOf } from '../../db/key-sets.ts'
 import { durably } from '../../stored/durably.ts'
+import { homeKeys } from '../../stored/home-keys.ts'
 import { newId } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
 import { firstMissingLsn } from '../../stored/state-queries.ts'
@@ -13,6 +15,8 @@ import { storeCopies, voided } from '../steps/copies.ts'
 import { copySlot } from '../steps/slots.ts'
 import { decodeLost, entryOf, OUTPUT, ownLsn } from './decode.ts'
 import type { Entry } from './decode.ts'
+import { closeHalves, closeReferrers } from './halves.ts'
+import type { Rest } from './halves.ts'
 
 // Prevents a takeover (region failover) from losing acknowledged transactions silently.
 //
@@ -52,20 +56,34 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
   /** Lost claims get no entry, but the rows differ from the new owner's all the same. */
   const withLostClaims = new Set<List>()
   let entries = 0
-  const store = async (list: List, { id, committedMs, document, statements }: Entry): Promise<void> => {
+  const store = async (list: List, { id, committedMs, document, statements }: Entry): Promise<string> => {
     const { copy, successor } = list
-    await db.query(
+    const n = await value<string>(
+      db,
       `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
-       values ($1, $2, $3, $4, $5, $6, $7)`,
+       values ($1, $2, $3, $4, $5, $6, $7) returning n`,
       [successor.shard, copy.position.generation, successor.position.generation, id, committedMs, document, statements],
     )
     withLosses.add(list)
     entries += 1
+    return String(n)
   }
+  // A range with nothing but global rows is taken over without its region's tenants, and without a person's consent.
+  const ofGlobalRows = parts.find((part) => local.hasGlobalRows && holds([homeKeys(local.keyType)], part))
   const storeAll = async (): Promise<void> => {
-    for await (const piece of earliest === undefined ? [] : decodeLost(db, slot, parts, ownLsn)) {
-      if (piece.changes.size === 0) withLostClaims.add(piece.part.list)
-      else await store(piece.part.list, entryOf(piece, { id: String(piece.commit.xid) }))
+    const halves = new Map<string, Rest>()
+    for await (const piece of earliest ? decodeLost(db, slot, parts, ownLsn, ofGlobalRows !== undefined) : []) {
+      const { part, changes, commit, rest } = piece
+      if (changes.size === 0) {
+        withLostClaims.add(part.list)
+        continue
+      }
+      const n = await store(part.list, entryOf(piece, { id: String(commit.xid), request: rest.request }))
+      if (part === ofGlobalRows) halves.set(n, rest)
+    }
+    if (halves.size > 0) {
+      await closeHalves(db, halves)
+      await closeReferrers(db, local.keyType, parts)
     }
     for (const list of lists) {
       if (list.gap === undefined) continue

@@ -1,7 +1,7 @@
 import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import { isSame } from '../../setup/catalog.ts'
 import { DROPPED } from './changes.ts'
-import type { Change, TableFacts } from './changes.ts'
+import type { Change, Row, TableFacts } from './changes.ts'
 
 // Generates the SQL script with which an operator replays a transaction that a region failover has lost. The changes
 // come from logical decoding, so they include the effects of triggers and cascades. The script therefore first calls
@@ -99,6 +99,14 @@ function whereOf({ key = {}, old }: Change, table: string, { tenant, primaryKey,
   const same = texts.length === 0 ? [] : [sides.map((side) => `ROW(${side.join(', ')})::text`).join(' = ')]
   const where = [...exact.map(equation), ...same].join(' AND ')
   return isKeyless ? `(tableoid, ctid) = (SELECT tableoid, ctid FROM ${table} WHERE ${where} LIMIT 1)` : where
+}
+
+/** A query for whether a change's row is there with these values, or at all. It locks the row. */
+export function hasRowSql({ schema, table }: Change, key: Row, values: Row = {}): string {
+  const same = Object.entries(values).map(
+    ([column, text]) => `ROW(${name(column)})::text = ROW(${constant(text)})::text`,
+  )
+  return `SELECT true FROM ${name(schema)}.${name(table)} WHERE ${[...Object.entries(key).map(equation), ...same].join(' AND ')} FOR NO KEY UPDATE`
 }
 
 const equation = ([column, text]: [string, string | null]): string => `${name(column)} = ${constant(text)}`

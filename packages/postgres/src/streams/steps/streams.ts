@@ -15,6 +15,7 @@ import { subscriptionOf } from '../../stored/state-queries.ts'
 import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../../stored/state.ts'
 import { pinStreamSettings } from '../../stored/stream-settings.ts'
 import { createSlotWithSnapshot, replaceRows, stageRows } from '../home/copy-home.ts'
+import { closeReferrers } from '../lost/halves.ts'
 import { copiesOn } from '../plan/copy-index.ts'
 import { stillHas } from '../plan/fetch.ts'
 import { reliesOnPeers } from '../proof/still-held.ts'
@@ -131,7 +132,8 @@ export async function makeStream(
       await storeStream(db, { ...stream, isFilling: true })
       const staged = await stageRows({ db, owner: sourceDb }, publication, keys, snapshot)
       if (reliesOnPeers(local, keys)) await context.confirmPeers()
-      await begin(() => replaceRows(db, staged))
+      // Tenants could refer to a lost row until now.
+      await begin(() => replaceRows(db, staged).then(() => closeReferrers(db, local.keyType)))
     } else if (small) {
       await begin(() => insertRows(context, name, small)).catch((error: unknown) => {
         leaveToPostgres(context, error)

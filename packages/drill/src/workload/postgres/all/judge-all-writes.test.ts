@@ -78,6 +78,14 @@ const PLANTED: readonly [string, SampleWrites, string][] = [
   ['the global half is gone', having(operation('mixed', { present: ['entries'] })), 'mixed'],
   ['an unanswered commit has left one half', having(operation('mixed', { ...UNKNOWN, present: ['users'] })), 'mixed'],
   ['one half is listed, and one is gone', having(operation('mixed', { present: [], listed: ['users'] })), 'mixed'],
+  [
+    'a takeover by default settings has left one half',
+    {
+      ...having(operation('mixed', { ...UNKNOWN, listed: ['users'] })),
+      more: [[0, { kind: 'drill.begin', drill: { objectives: { lostWrites: 'accepted' } } }]],
+    },
+    'mixed',
+  ],
   ['the next request misses a row', missed(), 'next-request'],
   [
     "another region misses a mixed transaction's rows",

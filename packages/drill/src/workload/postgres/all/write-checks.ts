@@ -61,12 +61,23 @@ export function checkWrites(ledger: WriteLedger): Verdict {
   )
 }
 
-export const checkMixed = (ledger: WriteLedger): Verdict =>
-  checkFates(
-    ledger,
-    ledger.writes.filter(({ operation }) => operation === 'mixed'),
-    new Findings(),
-  )
+/** If only the steps may lose writes, even an unacknowledged transaction must not stay without its global half. */
+export function checkMixed(ledger: WriteLedger): Verdict {
+  const findings = new Findings()
+  const writes = ledger.writes.filter(({ operation }) => operation === 'mixed')
+  const drill: { objectives?: { lostWrites?: unknown } } = eventsOf(ledger.history, 'drill.begin')[0]?.drill ?? {}
+  const steps = eventsOf(ledger.history, 'drill.fault')
+  for (const write of drill.objectives?.lostWrites === 'accepted' ? writes : []) {
+    const isHalf = ledger.stored('entries', write.range)?.has(write.id) && ledger.timesListed('users', write.id) > 0
+    const isAccepted = steps.some(
+      ({ accepted, t }) =>
+        write.t0 <= t && accepted?.ranges.some((range) => [write.range, RANGES.global].includes(range)),
+    )
+    if (isHalf && !isAccepted)
+      findings.violation(`${ledger.describe(write)} has lost its global half, and no step has accepted that`)
+  }
+  return checkFates(ledger, writes, findings)
+}
 
 export function checkUnique(ledger: WriteLedger): Verdict {
   const findings = new Findings()

@@ -1,0 +1,190 @@
+import { counted, formatTenant, getOrInsert, keyOfHex, messageOf } from '@meridian/topology'
+import pg from 'pg'
+import { rows, transaction, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { homeTenant, tenantAtOrAbove } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteText } from '../../db/quoting.ts'
+import type { MixedParts } from '../../mixed/coordinator.ts'
+import { awaitReadersAt } from '../../mixed/home-calls.ts'
+import type { Watch } from '../../pulse/watch.ts'
+import { isSame } from '../../setup/catalog.ts'
+import { durably } from '../../stored/durably.ts'
+import { MIXED_HOLD } from '../../stored/mixed/hold-sql.ts'
+import { READERS_WAIT_MS } from '../../stored/sql/readers-sql.ts'
+import { findHome } from '../home/home-copy.ts'
+import { tableFacts } from './changes.ts'
+import type { Change, Row, TableFacts } from './changes.ts'
+import { OUTPUT } from './decode.ts'
+import { hasRowSql } from './script.ts'
+
+// Opens the tenants that `halves.ts` has closed, by making their transactions whole. The tenant's half has committed, and the
+// client was told that the outcome is unknown. So the global half may still follow, if it overwrites nothing.
+
+const PAUSE_MS = 500
+/** How long a half is left alone after the home's rows have ruled it out. A person may change them. */
+const AGAIN_MS = 5_000
+/** Tenants that open sooner are not reported. */
+const REPORT_AFTER_MS = 5_000
+const NAMES_MAX = 8
+const AT_HOME = { statementTimeoutMs: 2 * READERS_WAIT_MS }
+
+/** `receipt` is the same in each database that lists the transaction. */
+const HALVES = `select n, closes, md5('completed ' || coalesce(document::json ->> 'request', id || ' ' || committed_ms))::uuid as receipt,
+    count(*) over (partition by generation, id, committed_ms) > 1 as "hasParts"
+  from meridian.lost where closes <> '{}' order by n`
+
+interface Half {
+  readonly n: string
+  readonly closes: readonly string[]
+  readonly receipt: string
+  /** Its transaction has several entries. */
+  readonly hasParts: boolean
+}
+
+interface Wait {
+  readonly sinceMs: number
+  why?: string
+  /** Set if only a person can end the wait. */
+  againAtMs?: number
+}
+
+/** Thrown if the home's rows rule a half out. */
+class Obstacle extends Error {}
+
+export class Completer {
+  notes: readonly string[] = []
+  readonly watch: Watch = {
+    name: 'the closed tenants',
+    inputs: ['halves'],
+    pauseMs: () => PAUSE_MS,
+    poll: (signal) => this.#poll(signal),
+  }
+  readonly #parts: MixedParts
+  readonly #waits = new Map<string, Wait>()
+
+  constructor(parts: MixedParts) {
+    this.#parts = parts
+  }
+
+  async #poll(signal: AbortSignal): ReturnType<Watch['poll']> {
+    const { session, clock, log } = this.#parts
+    const halves = await session.forSteps.use((db) => rows<Half>(db, HALVES)).catch(() => undefined)
+    if (halves === undefined) return 'unfinished'
+    const left: Half[] = []
+    for (const half of halves) {
+      const wait = getOrInsert(this.#waits, half.n, (): Wait => ({ sinceMs: clock.nowMs() }))
+      try {
+        if (clock.nowMs() < (wait.againAtMs ?? 0)) left.push(half)
+        else await this.#complete(half, signal)
+      } catch (error) {
+        signal.throwIfAborted()
+        if (wait.why === undefined) log.warn({ entry: half.n, reason: messageOf(error) }, 'tenants are closed')
+        wait.why = messageOf(error)
+        if (error instanceof Obstacle) wait.againAtMs = clock.nowMs() + AGAIN_MS
+        left.push(half)
+      }
+    }
+    for (const n of this.#waits.keys()) if (!left.some((half) => half.n === n)) this.#waits.delete(n)
+    this.notes = this.#notesOn(left)
+    return left.length === 0 ? 'settled' : 'unfinished'
+  }
+
+  async #complete(half: Half, signal: AbortSignal): Promise<void> {
+    const { self, session, peers, log } = this.#parts
+    if (half.hasParts) throw new Obstacle('it is too large')
+    const sql = 'select document, statements from meridian.lost where n = $1'
+    const [entry] = await session.forSteps.use((db) =>
+      rows<Record<'document' | 'statements', string>>(db, sql, [half.n]),
+    )
+    if (entry === undefined) return
+    const { changes } = JSON.parse(entry.document) as { changes: Change[] }
+    const atHome = async (db: Database): Promise<void> => {
+      await completeAt(db, session.state.keyType, half.receipt, changes, entry.statements)
+      if ((await awaitReadersAt(db, self, 'all')) === undefined) throw new Error('a region has not confirmed its rows')
+    }
+    const home = findHome([session.state, ...[...peers.values()].map(({ state }) => state)])
+    const peer = peers.get(home ?? '')
+    if (home !== self && peer === undefined) throw new Error('no home answers')
+    await (peer?.use(AT_HOME, atHome, signal) ?? session.forSteps.use(atHome))
+    await session.forSteps.use((db) => durably(db, () => db.query('delete from meridian.lost where n = $1', [half.n])))
+    log.info({ entry: half.n, home }, 'the lost global rows of a transaction have reached the home')
+  }
+
+  #notesOn(halves: readonly Half[]): string[] {
+    const { session, clock } = this.#parts
+    const { keyspace, keyType } = session.state
+    const waits = [...this.#waits.values()]
+    const told =
+      waits.find(({ againAtMs }) => againAtMs !== undefined) ??
+      waits.find(({ sinceMs }) => clock.nowMs() - sinceMs > REPORT_AFTER_MS)
+    if (told === undefined) return []
+    const names = [...new Set(halves.flatMap(({ closes }) => closes))].map((key) =>
+      key === MIXED_HOLD.all ? 'all' : formatTenant(tenantAtOrAbove(keyType, keyOfHex(key.slice(1))) ?? ''),
+    )
+    const shown =
+      names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '')
+    return [
+      `closed tenants: ${shown}. A takeover has lost the global rows of ${counted(halves.length, 'transaction')} on which they ` +
+        `depend, and the agent cannot repeat one: ${told.why}. Review the script of \`meridian quarantine list ${keyspace} --sql\`, ` +
+        `and run it at the home, or repair the tenants. Then run \`meridian quarantine drop ${keyspace}\``,
+    ]
+  }
+}
+
+/**
+ * Runs the script of a half at the home, unless that has its rows already.
+ *
+ * @throws Obstacle
+ */
+async function completeAt(
+  db: Database,
+  type: KeyType,
+  receipt: string,
+  changes: readonly Change[],
+  script: string,
+): Promise<void> {
+  const complete = async (): Promise<void> => {
+    // A former home has the rows too, but fails here.
+    await db.query(`select meridian.durable(), meridian.admit(${quoteText(homeTenant(type))}::${type})`)
+    const isFirst = 'insert into meridian.mixed_receipt values ($1) on conflict do nothing returning true'
+    if (!(await value(db, isFirst, [receipt]))) return
+    const byRow = changesByRow(changes, [...(await tableFacts(db)).values()])
+    /** Whether the row has these values, or without them, is absent. */
+    const isAs = async (change: Change, key: Row, values: Row | undefined): Promise<boolean> =>
+      ((await value(db, hasRowSql(change, key, values))) === true) === (values !== undefined)
+    let isApplied = true
+    for (const { key, last } of byRow) isApplied &&= await isAs(last, key, last.new)
+    if (isApplied) return
+    // The other regions may have referred to a row since, or relied on it.
+    if (changes.some(({ operation }) => operation === 'delete')) throw new Obstacle('it deletes rows')
+    for (const { key, first } of byRow) {
+      if (first.operation === 'update' && first.old === undefined)
+        throw new Obstacle(`it updates a row of ${first.table}, whose former values are not known`)
+      if (!(await isAs(first, key, first.old))) throw new Obstacle(`a row of ${first.table} has changed since`)
+    }
+    await db.query(script)
+  }
+  await transaction(db, complete, { ...OUTPUT, lock_timeout: '2s' }).catch((error: unknown) => {
+    // These classes are a bad value, a violated constraint, and a table that has changed.
+    const isFinal = error instanceof pg.DatabaseError && /^(?:22|23|42|55000)/.test(error.code ?? '')
+    throw isFinal ? new Obstacle(error.message) : error
+  })
+}
+
+/** The first and the last change of each row of the application. @throws Obstacle if a row has no lasting key */
+function changesByRow(
+  changes: readonly Change[],
+  tables: readonly TableFacts[],
+): { key: Row; first: Change; last: Change }[] {
+  const found = new Map<string, { key: Row; first: Change; last: Change }>()
+  for (const change of changes.filter(({ schema }) => schema !== 'meridian')) {
+    const { schema, table: name, key: before, new: after } = change
+    const columns = tables.find((table) => isSame(table, { schema, name }))?.primaryKey ?? []
+    if (columns.length === 0 || columns.some((column) => before && after && before[column] !== after[column]))
+      throw new Obstacle(`a row of ${name} has no primary key, or gets another`)
+    const key = Object.fromEntries(columns.map((column) => [column, (before ?? after)?.[column] ?? null]))
+    getOrInsert(found, JSON.stringify([schema, name, key]), () => ({ key, first: change, last: change })).last = change
+  }
+  return [...found.values()]
+}

@@ -1,0 +1,87 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { proxyOf, SCHEMA, startReading } from '../../support/postgres-reads.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+// The home `us` is cut off, and commits global rows that `eu` takes over without. It keeps the tenants 1 to 6.
+
+const servers = sharedServers(2)
+const stack = new AsyncDisposableStack()
+const CLOSED = /^57P03 .*a tenant that is closed/
+let regions, proxies
+
+const idsAt = async (site) => (await site.sql('select id::int from people order by 1')).map(({ id }) => id)
+/** The outcome of a statement in a new session of each region. */
+const outcomes = (sql: string): Promise<string[]> =>
+  Promise.all(proxies.map(async ({ connect }) => failure(await connect(), sql)))
+const readsOf = (tenant: number) => outcomes(`select from members where tenant = ${tenant}`)
+const opens = (tenant: number) =>
+  regions.until(`tenant ${tenant} is open`, async () => (await readsOf(tenant)).every((each) => each === 'none'))
+
+beforeAll(async () => {
+  const schema = `${SCHEMA}; alter table people add email text unique, add name text`
+  ;({ regions } = await startReading(stack, servers, { database: 'halves', schema }))
+  const { us, eu, until, command } = regions
+  await until('the move', () => command('tenant move shop/57 --to eu'), MOVE_ABORTED)
+  await regions.settled()
+  await until('the global rows can be taken over', () =>
+    regions.log.findLast((line) => line.includes('readers listed'))?.endsWith('["eu-pg"],"isTakeable":true}'),
+  )
+  const limits = { holdMs: 5000, drainMs: 0 }
+  proxies = [
+    await proxyOf(stack, regions, 'us', 'halves', undefined, undefined, { limits }),
+    await proxyOf(stack, regions, 'eu', 'halves', undefined, undefined, { limits }),
+  ]
+
+  regions.cutOff('us', true)
+  await us.sql(`begin; delete from people where id = 1; commit;
+    begin; insert into people values (10); update people set name = 'Ada' where id = 10; insert into members values (2, 10); commit;
+    begin; insert into people values (11); commit; begin; insert into members values (3, 11); commit;
+    begin; insert into people values (12, 'taken'); insert into members values (4, 12); commit;
+    begin; update people set name = 'Grace' where id = 2; insert into members values (5, 2); commit;
+    begin; insert into people values (13); commit; begin; insert into members values (6, 2); commit`)
+  await regions.fenceOpen(eu, 0)
+  await eu.sql(`insert into people values (20, 'taken')`)
+  regions.cutOff('us', false)
+  await regions.noted(us, /^closed tenants: 1, 4, 5\. .* of 3 transactions .* it deletes rows/)
+  await regions.settled()
+}, 400_000)
+afterAll(() => stack.disposeAsync())
+
+it('repeats the lost inserts on which a tenant depends, and no others', async () => {
+  for (const tenant of [2, 3, 6, 57]) await opens(tenant)
+  for (const site of regions.sites) expect(await idsAt(site)).toEqual([1, 2, 10, 11, 20])
+  expect(await one(await proxies[1].connect(), 'select name from people where id = 10')).toBe('Ada')
+  const lost = JSON.parse(await regions.command('quarantine list shop --json')).transactions
+  expect(lost.map(({ document: { changes } }) => changes.find(({ table }) => table === 'people'))).toMatchObject([
+    { operation: 'delete' },
+    { new: { id: '12' } },
+    { operation: 'update' },
+    { new: { id: '13' } },
+  ])
+})
+
+it('refuses what could see a half in every region, also after a move of its tenant', async () => {
+  const { until, command } = regions
+  await until('the move', () => command('tenant move shop/4 --to eu'), MOVE_ABORTED)
+  const refused = await Promise.all([
+    ...[1, 4, 5].map(readsOf),
+    outcomes('select from members where person = 1'),
+    outcomes('begin; insert into accounts values (1); select from members where tenant = 1; rollback'),
+  ])
+  for (const outcome of refused.flat()) expect(outcome).toMatch(CLOSED)
+  expect(await outcomes('select from people')).toEqual(['none', 'none'])
+})
+
+it('opens a tenant when a person has run the script, or has accepted the loss', async () => {
+  const { eu, command } = regions
+  const scripts = (await command('quarantine list shop --sql')).split(/(?<=^COMMIT;)/m)
+  await eu.sql(scripts.find((script) => script.includes('DELETE')))
+  await opens(1)
+  expect(await idsAt(eu)).not.toContain(1)
+  expect(await readsOf(5)).toEqual([expect.stringMatching(CLOSED), expect.stringMatching(CLOSED)])
+  await command('quarantine drop shop --yes')
+  for (const tenant of [4, 5]) await opens(tenant)
+  await regions.until('no note is left', () => !regions.us.agent.status().notes.join().includes('closed tenants'))
+})
