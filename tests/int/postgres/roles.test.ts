@@ -367,6 +367,25 @@ it('a proxy goes by the home, also for a role that no agent has seen yet, and by
   await running
 })
 
+it('a proxy hears of a change at the home while the database of its own region is silent', async () => {
+  await using folder = await tempDir('logins-')
+  const { use } = Connections.prototype
+  using _ = vi.spyOn(Connections.prototype, 'use').mockImplementation(function (work) {
+    return work === readAddressRules ? new Promise(() => {}) : use.call(this, work)
+  })
+  const [stop, report] = [new AbortController(), { worked: vi.fn(), failed() {} }]
+  const logins = new HomeLogins(
+    folder.path,
+    () => [eu.address],
+    () => us.address,
+  )
+  const running = logins.run(stop.signal, report).catch(() => {})
+  await waitFor('two polls', () => report.worked.mock.calls.length > 1)
+  expect(logins.addressRules).toBeUndefined()
+  stop.abort()
+  await running
+})
+
 it('a proxy admits the clients that pg_hba.conf admits, and those of its lines for the proxies', async () => {
   await eu.sql('create role crew; create role pilot login in role crew')
   const file = `${eu.server.dataFolder}/pg_hba.conf`

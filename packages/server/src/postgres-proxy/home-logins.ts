@@ -65,6 +65,7 @@ export class HomeLogins {
   readonly #home: () => DatabaseAddress | undefined
   readonly #sources = new Map<string, Source>()
   readonly #asked = Promise.withResolvers<void>()
+  readonly #askedForRules = Promise.withResolvers<void>()
   #known: { wanted: WantedRoles; secrets: RoleSecret[]; rules?: AddressRule[] | undefined } = {
     wanted: {},
     secrets: [],
@@ -74,7 +75,9 @@ export class HomeLogins {
   #polled = Promise.withResolvers<void>()
   /** Its abort ends the pause before the next poll. */
   #pause: LinkedAbort | undefined
-  #isSaved = true
+  /** The value of `#known` that the file has. */
+  #saved: object | undefined
+  #rulesFailure: unknown
   #logins = new Map<string, HomeLogin>()
 
   /** @param databases with the agent's role; the first is that of the proxy's region */
@@ -107,7 +110,7 @@ export class HomeLogins {
 
   /** Waits until the databases have been asked once. @returns a function that looks up a role */
   async ready(signal: AbortSignal): Promise<(name: string) => HomeLogin | undefined> {
-    await unlessAborted(this.#asked.promise, signal)
+    await unlessAborted(Promise.all([this.#asked.promise, this.#askedForRules.promise]), signal)
     return (name) => this.#logins.get(name)
   }
 
@@ -115,8 +118,22 @@ export class HomeLogins {
     this.#known = await readFileUpTo(this.#file, FILE_BYTES_MAX)
       .then((bytes) => saved.parse(JSON.parse(String(bytes))))
       .catch(() => this.#known)
+    this.#saved = this.#known
     this.#logins = loginsOf(this.#known.wanted, this.#known.secrets)
-    for (let rulesAtMs = -Infinity, rulesFailure: unknown; ;) {
+    // The rules have their own loop, or a silent database of this region would delay the polls of the home.
+    await Promise.all([this.#followLogins(signal, report), this.#followRules(signal)])
+  }
+
+  async #followRules(signal: AbortSignal): Promise<never> {
+    for (;;) {
+      this.#rulesFailure = await this.#readRules(signal).catch((error: unknown) => error)
+      this.#askedForRules.resolve()
+      await systemClock.sleep(RULES_EVERY_MS, signal)
+    }
+  }
+
+  async #followLogins(signal: AbortSignal, report: Parameters<SideDuty>[1]): Promise<never> {
+    for (;;) {
       const startMs = systemClock.nowMs()
       using pause = new LinkedAbort(signal)
       this.#pause = pause
@@ -125,14 +142,11 @@ export class HomeLogins {
           this.#polled.resolve()
           this.#polled = Promise.withResolvers()
         })
-        if (startMs - rulesAtMs >= RULES_EVERY_MS) {
-          rulesAtMs = startMs
-          rulesFailure = await this.#readRules(signal).catch((error: unknown) => error)
-        }
-        if (!this.#isSaved) await replaceFile(this.#file, JSON.stringify(this.#known), PRIVATE_FILE)
-        this.#isSaved = true
-        if (rulesFailure === undefined) report.worked()
-        else report.failed(rulesFailure)
+        const known = this.#known
+        if (known !== this.#saved) await replaceFile(this.#file, JSON.stringify(known), PRIVATE_FILE)
+        this.#saved = known
+        if (this.#rulesFailure === undefined) report.worked()
+        else report.failed(this.#rulesFailure)
       } catch (error) {
         signal.throwIfAborted()
         report.failed(error)
@@ -170,8 +184,7 @@ export class HomeLogins {
         if (codeOf(error) === 'P0001') throw error
         return this.#known.rules
       })
-    this.#isSaved &&= isDeepStrictEqual(rules, this.#known.rules)
-    this.#known.rules = rules
+    if (!isDeepStrictEqual(rules, this.#known.rules)) this.#known = { ...this.#known, rules }
   }
 
   #sourceAt(address: DatabaseAddress, signal: AbortSignal): Source {
@@ -205,7 +218,6 @@ export class HomeLogins {
     })
     this.#logins = loginsOf(ahead.wanted, all)
     this.#known = { ...this.#known, wanted, secrets }
-    this.#isSaved = false
   }
 }
 
