@@ -62,6 +62,11 @@ export function addRangePolicy(group: Command): void {
           '--budget needs --failover manual: otherwise two regions could write at once',
         )
       }
+      if (failover === 'manual' && maxLagMs === 'any')
+        throw new MeridianError(
+          'INVALID_ARGUMENT',
+          '--max-lag any makes takeovers automatic: leave out --failover manual',
+        )
       if (scope.key === undefined && maxLagMs === 0) {
         throw new MeridianError(
           'INVALID_ARGUMENT',
