@@ -645,7 +645,8 @@ begin
   delete from meridian.applied_mixed where ctid = noted;
   -- If this database is the origin, its foreign keys and readers see the global rows from this commit on.
   delete from meridian.due_reference where request = (new.news ->> 'mixed')::uuid;
-  perform meridian.end_hold((new.news ->> 'mixed')::uuid);
+  -- After a takeover, the former home's stream brings this news without the rows.
+  perform meridian.end_hold((new.news ->> 'mixed')::uuid) from meridian.copy where start_key = '' and stream = own;
   return null;
 end $$;
 
@@ -1580,10 +1581,6 @@ declare
     from meridian.lost, unnest(closes) key where closes <> '{}');
 begin
   perform meridian.note_closed('', closed);
-  -- A node that was removed sends no mark that would open its tenants.
-  perform meridian.end_hold(request) from meridian.mixed_hold
-    where request <= '00000000-0000-ffffffffffffffffffff' and request <> ('00000000-0000-' || left(md5(''), 20))::uuid
-      and not exists (select from meridian.stream where request = ('00000000-0000-' || left(md5(document ->> 'source'), 20))::uuid);
   return closed;
 end $$;
 
@@ -3890,7 +3887,9 @@ from (select (select document from meridian.copy where start_key = '') as home) 
       when 'proxySessions' then answer := case when not exists (select from meridian.proxy_session where ((pid, login) in (select a.pid, pg_get_userbyid(a.usesysid) from pg_stat_get_activity(null) a)) is not true or proxy::oid not in (select objid from pg_locks where classid = 1296388669 and locktype = 'advisory' and objsubid = 2 and granted and mode = 'ShareLock'
   and database = (select oid from pg_database where datname = current_database()))) then '' end;
       when 'quarantine' then answer := hash_array_extended(array(select t::text from (select shard, count(*) from meridian.lost group by 1 order by 1) t), 0);
-      when 'halves' then answer := case when not exists (select from meridian.lost where closes <> '{}') then '' end;
+      when 'halves' then answer := case when not exists (select from meridian.lost where closes <> '{}')
+        and not exists (select from meridian.mixed_hold where request <= '00000000-0000-ffffffffffffffffffff' and request <> ('00000000-0000-' || left(md5(''), 20))::uuid
+        and not exists (select from meridian.stream where document ->> 'kind' = 'steady' and request = ('00000000-0000-' || left(md5(document ->> 'source'), 20))::uuid)) then '' end;
       when 'mixedWrites' then answer := case when not exists (select from meridian.mixed_write)
         and not exists (select from meridian.tenant_change) then '' end;
       when 'materializedViews' then answer := case when not exists (select from pg_class where relkind = 'm') then '' end;

@@ -4,7 +4,7 @@ import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { proxyOf, SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
-// The home `us` is cut off, and commits global rows that `eu` takes over without. It keeps the tenants 1 to 6.
+// The home `us` is cut off, and commits global rows that `eu` takes over without. It keeps the tenants 1 to 9.
 
 const servers = sharedServers(2)
 const stack = new AsyncDisposableStack()
@@ -40,18 +40,21 @@ beforeAll(async () => {
     begin; insert into people values (11); commit; begin; insert into members values (3, 11); commit;
     begin; insert into people values (12, 'taken'); insert into members values (4, 12); commit;
     begin; update people set name = 'Grace' where id = 2; insert into members values (5, 2); commit;
-    begin; insert into people values (13); commit; begin; insert into members values (6, 2); commit`)
+    begin; insert into people values (13); commit; begin; insert into members values (6, 2); commit;
+    begin; insert into people select generate_series(1000, 4000); commit; begin; insert into members values (7, 2500); commit;
+    begin; insert into people values (14, 'retried'); commit`)
   await regions.fenceOpen(eu, 0)
-  await eu.sql(`insert into people values (20, 'taken')`)
+  await eu.sql(`insert into people values (20, 'taken'), (14, 'again'); insert into members values (57, 14);
+    update people set name = 'Grace' where id = 2`)
   regions.cutOff('us', false)
-  await regions.noted(us, /^closed tenants: 1, 4, 5\. .* of 3 transactions .* it deletes rows/)
+  await regions.noted(us, /^closed tenants: 1, 4, 5, 7\. .* of 4 transactions .* it deletes rows/)
   await regions.settled()
 }, 400_000)
 afterAll(() => stack.disposeAsync())
 
 it('repeats the lost inserts on which a tenant depends, and no others', async () => {
   for (const tenant of [2, 3, 6, 57]) await opens(tenant)
-  for (const site of regions.sites) expect(await idsAt(site)).toEqual([1, 2, 10, 11, 20])
+  for (const site of regions.sites) expect(await idsAt(site)).toEqual([1, 2, 10, 11, 14, 20])
   expect(await one(await proxies[1].connect(), 'select name from people where id = 10')).toBe('Ada')
   const lost = JSON.parse(await regions.command('quarantine list shop --json')).transactions
   expect(lost.map(({ document: { changes } }) => changes.find(({ table }) => table === 'people'))).toMatchObject([
@@ -59,12 +62,17 @@ it('repeats the lost inserts on which a tenant depends, and no others', async ()
     { new: { id: '12' } },
     { operation: 'update' },
     { new: { id: '13' } },
+    { new: { id: '1000' } },
+    { new: { id: '14' } },
   ])
 })
 
-it('refuses what could see a half in every region, also after a move of its tenant', async () => {
-  const { until, command } = regions
-  await until('the move', () => command('tenant move shop/4 --to eu'), MOVE_ABORTED)
+it.each([
+  ['where it was lost', 'status'],
+  ['after all tenants have moved to one database', 'region evacuate us'],
+])('refuses in every region what could see a half, %s', async (_, step) => {
+  await regions.until(step, () => regions.command(step, [0, 6]), MOVE_ABORTED)
+  await regions.settled()
   const refused = await Promise.all([
     ...[1, 4, 5].map(readsOf),
     outcomes('select from members where person = 1'),
@@ -74,14 +82,17 @@ it('refuses what could see a half in every region, also after a move of its tena
   expect(await outcomes('select from people')).toEqual(['none', 'none'])
 })
 
-it('opens a tenant when a person has run the script, or has accepted the loss', async () => {
+it('opens a tenant when a person has run the script, has erased it, or has accepted the loss', async () => {
   const { eu, command } = regions
   const scripts = (await command('quarantine list shop --sql')).split(/(?<=^COMMIT;)/m)
   await eu.sql(scripts.find((script) => script.includes('DELETE')))
   await opens(1)
   expect(await idsAt(eu)).not.toContain(1)
   expect(await readsOf(5)).toEqual([expect.stringMatching(CLOSED), expect.stringMatching(CLOSED)])
+  const urls = regions.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
+  await regions.until('the erasure', () => command(`tenant erase shop/4 ${urls} --yes --reason test`), ['FINDINGS'])
+  await opens(4)
   await command('quarantine drop shop --yes')
-  for (const tenant of [4, 5]) await opens(tenant)
+  for (const tenant of [5, 7]) await opens(tenant)
   await regions.until('no note is left', () => !regions.us.agent.status().notes.join().includes('closed tenants'))
 })

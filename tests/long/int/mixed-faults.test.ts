@@ -250,7 +250,7 @@ describe('a takeover', () => {
     await shop.works()
     const update = 'insert into seats values (57, $id); update counters set n = 1'
     const { id } = await shop.signUpUntil('prepared', () => shop.cutOff('us', true), update)
-    faults.failing = /insert into meridian.mixed_receipt/
+    faults.failing = /insert into meridian.mixed_receipt values \(\$1\)/
     await shop.failOver('us')
     await shop.fenceOpen(eu, 0)
     await eu.sql('update counters set n = 2')
@@ -264,6 +264,34 @@ describe('a takeover', () => {
     await shop.until('nothing is listed', async () => (await shop.listed('shop')).length === 0)
     expect(await eu.sql('select n from counters')).toEqual([{ n: 1 }])
     await shop.until('the tenant is free', async () => (await us.sql('table meridian.mixed_hold')).length === 0)
+  })
+
+  it.each([
+    ['whose rows had come back', 'finished'],
+    ['that a person has dropped', 'prepared'],
+  ] as const)('of the home does not repeat a commit %s', async (_, step) => {
+    await using shop = await startMixed({ servers: servers.slice(0, 2) })
+    const { us, eu, faults, until } = shop
+    await shop.works()
+    faults.failing = /set outcome =|insert into meridian.mixed_receipt values \(\$1\)/
+    const counts = 'insert into seats values (57, $id); insert into counters values (1, 0)'
+    await shop.signUpUntil(step, () => shop.cutOff('us', true), counts)
+    await shop.failOver('us')
+    await shop.fenceOpen(eu, 0)
+    if (step === 'finished') await eu.sql('delete from counters')
+    else {
+      await shop.noted(eu, /^closed tenants: 57\./)
+      await shop.command('quarantine drop shop --yes --region eu', [0, 6])
+    }
+    faults.failing = undefined
+    shop.cutOff('us', false)
+    await until('the request has ended', async () => {
+      return (await eu.sql('select from meridian.mixed_request where outcome is null')).length === 0
+    })
+    await until('nothing is listed', async () => (await shop.listed('shop')).length === 0)
+    await shop.settled()
+    for (const site of [eu, us])
+      await until('no counter', async () => (await shop.idsAt(site, 'counters')).length === 0)
   })
 
   it('of the origin by a third region lists each missing half, and nothing of an undecided commit', async () => {

@@ -72,8 +72,10 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const { destinations, server, upstream, client, longTexts } = session
   const { catalog } = destinations
   const known = destinations.copyAt(server.address)
-  // Rows do not matter if the database owns all tenants, or will reject the statement because its transaction has failed.
-  const checksRows = known?.ownsAll !== true && !isRejected(session, statement)
+  // Rows do not matter if the database owns all tenants and has closed none, or will reject the statement because its
+  // transaction has failed.
+  const hasAllOpen = known?.ownsAll === true && destinations.holdsAt(server.address)?.isEmpty !== false
+  const checksRows = !hasAllOpen && !isRejected(session, statement)
   // Until the first move, most statements need no analysis.
   if (!checksRows && !mayUseRegionalState(session, statement)) return UNCHECKED
 

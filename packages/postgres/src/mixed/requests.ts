@@ -22,6 +22,7 @@ import {
 } from '../stored/upgrade/old-requests.ts'
 import { DROPPED, tableFacts } from '../streams/lost/changes.ts'
 import type { Change, TableFacts } from '../streams/lost/changes.ts'
+import { listingOf } from '../streams/lost/halves.ts'
 import { scriptOf } from '../streams/lost/script.ts'
 import type { Decision, Prepared } from './two-phase.ts'
 
@@ -258,7 +259,10 @@ export class RequestStore {
     await this.#connections.use((db) =>
       durably(db, async () => {
         await db.query(`select from meridian.mark where shard = '' and term = '' for update`)
+        // Without the hold, the rows have come back. Should the new home lack them, the former one lists them.
+        if (!(await value(db, 'select true from meridian.mixed_hold where request = $1 for update', [id]))) return
         await listAsLost(db, type, id, 'home')
+        await db.query(`insert into meridian.mixed_receipt values (${listingOf('$1')}) on conflict do nothing`, [id])
         await db.query('select meridian.close_tenants(), meridian.end_hold($1)', [id])
       }),
     )

@@ -1,4 +1,4 @@
-import { homeTenant } from '@meridian/topology'
+import { homeTenant, keyOfTenant } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { durably } from '../stored/durably.ts'
@@ -6,6 +6,7 @@ import { readInstallation } from '../stored/installation.ts'
 import { tableFacts } from '../streams/lost/changes.ts'
 import type { Change } from '../streams/lost/changes.ts'
 import { keepLostCounts } from '../streams/lost/count-lost.ts'
+import { heldKey } from '../streams/lost/halves.ts'
 import { UNLISTED } from '../streams/lost/list-lost.ts'
 import { scriptOf } from '../streams/lost/script.ts'
 
@@ -54,4 +55,7 @@ export async function eraseFromQuarantine(db: Database, tenant: string): Promise
     ])
   }
   for (const n of await entriesWith(db, tenant)) await durably(db, () => erase(n))
+  const key = heldKey(keyOfTenant((await readInstallation(db)).keyType, tenant))
+  const open = `update meridian.lost set closes = array_remove(closes, $1) where closes <> '{}' and $1 = any(closes)`
+  await durably(db, () => db.query(open, [key]))
 }

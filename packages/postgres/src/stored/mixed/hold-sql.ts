@@ -41,7 +41,11 @@ export const heldKeysSql = (type: KeyType): string => `(
 export const ALL_HOLDS = `(select jsonb_object_agg(request, keys) from meridian.mixed_hold)`
 
 /** SQL for the id of the hold on the tenants that a node has closed. This database's own name is empty. */
-const closureOf = (node: string): string => `('${CLOSURE}' || left(md5(${node}), 20))::uuid`
+export const closureOf = (node: string): string => `('${CLOSURE}' || left(md5(${node}), 20))::uuid`
+
+/** The holds on tenants that other nodes have closed, which no mark can end, because no stream comes from there. */
+export const STREAMLESS_CLOSURES = `meridian.mixed_hold where request <= '${CLOSURE}${'f'.repeat(20)}' and request <> ${closureOf("''")}
+        and not exists (select from meridian.stream where document ->> 'kind' = 'steady' and request = ${closureOf("document ->> 'source'")})`
 
 /** The script is idempotent. It notifies `hold REQUEST KEYS` and `free REQUEST` on the `channel` of the read leases. */
 export const holdSql = (channel: string): string => `
@@ -87,9 +91,5 @@ declare
     from meridian.lost, unnest(closes) key where closes <> '{}');
 begin
   perform meridian.note_closed('', closed);
-  -- A node that was removed sends no mark that would open its tenants.
-  perform meridian.end_hold(request) from meridian.mixed_hold
-    where request <= '${CLOSURE}${'f'.repeat(20)}' and request <> ${closureOf("''")}
-      and not exists (select from meridian.stream where request = ${closureOf("document ->> 'source'")});
   return closed;
 end $$;`

@@ -33,7 +33,8 @@ begin
   delete from meridian.applied_mixed where ctid = noted;
   -- If this database is the origin, its foreign keys and readers see the global rows from this commit on.
   delete from meridian.due_reference where request = (new.news ->> 'mixed')::uuid;
-  perform meridian.end_hold((new.news ->> 'mixed')::uuid);
+  -- After a takeover, the former home's stream brings this news without the rows.
+  perform meridian.end_hold((new.news ->> 'mixed')::uuid) from meridian.copy where start_key = '' and stream = own;
   return null;
 end $$;
 create or replace trigger at_mixed before insert on meridian.signal for each row when (new.news ? 'mixed') execute function meridian.at_mixed();

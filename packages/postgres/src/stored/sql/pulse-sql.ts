@@ -1,6 +1,7 @@
 import { claimFactsSql } from '../claims/facts-sql.ts'
 import { HAS_ENDED, IS_PROXY_ABSENT } from '../fence/proxy-sessions.ts'
 import { HAS_QUESTION } from '../global/mailbox-sql.ts'
+import { STREAMLESS_CLOSURES } from '../mixed/hold-sql.ts'
 import { STREAM_NAME_PATTERN } from '../names.ts'
 import { COPY_ORIGIN_PREFIX } from '../own-writes.ts'
 import { AWAITED_LSN } from './readers-sql.ts'
@@ -99,7 +100,7 @@ export const INPUTS = {
   },
   proxySessions: { everyMs: 500, sql: whileAny(`meridian.proxy_session where ${HAS_ENDED} or ${IS_PROXY_ABSENT}`) },
   quarantine: { everyMs: 5_000, sql: contentsOf('(select shard, count(*) from meridian.lost group by 1 order by 1)') },
-  halves: { everyMs: 500, sql: whileAny(`meridian.lost where closes <> '{}'`) },
+  halves: { everyMs: 500, sql: whileAny(`meridian.lost where closes <> '{}'`, STREAMLESS_CLOSURES) },
   mixedWrites: { everyMs: 5_000, sql: whileAny('meridian.mixed_write', 'meridian.tenant_change') },
   materializedViews: { everyMs: 5_000, sql: whileAny(`pg_class where relkind = 'm'`) },
   physicalStandbys: {

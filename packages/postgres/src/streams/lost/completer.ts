@@ -2,20 +2,21 @@ import { counted, formatTenant, getOrInsert, keyOfHex, messageOf } from '@meridi
 import pg from 'pg'
 import { rows, transaction, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { homeTenant, tenantAtOrAbove } from '../../db/keys.ts'
+import { homeTenant, keySql, tenantAtOrAbove } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
-import { quoteText } from '../../db/quoting.ts'
+import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { MixedParts } from '../../mixed/coordinator.ts'
 import { awaitReadersAt } from '../../mixed/home-calls.ts'
 import type { Watch } from '../../pulse/watch.ts'
 import { isSame } from '../../setup/catalog.ts'
 import { durably } from '../../stored/durably.ts'
-import { MIXED_HOLD } from '../../stored/mixed/hold-sql.ts'
+import { closureOf, MIXED_HOLD, STREAMLESS_CLOSURES } from '../../stored/mixed/hold-sql.ts'
 import { READERS_WAIT_MS } from '../../stored/sql/readers-sql.ts'
 import { findHome } from '../home/home-copy.ts'
 import { tableFacts } from './changes.ts'
 import type { Change, Row, TableFacts } from './changes.ts'
 import { OUTPUT } from './decode.ts'
+import { listingOf } from './halves.ts'
 import { hasRowSql } from './script.ts'
 
 // Opens the tenants that `halves.ts` has closed, by making their transactions whole. The tenant's half has committed, and the
@@ -27,16 +28,27 @@ const AGAIN_MS = 5_000
 /** Tenants that open sooner are not reported. */
 const REPORT_AFTER_MS = 5_000
 const NAMES_MAX = 8
-const AT_HOME = { statementTimeoutMs: 2 * READERS_WAIT_MS }
+const AT_PEER = { statementTimeoutMs: 2 * READERS_WAIT_MS }
 
+const HALVES = `select n, closes from meridian.lost where closes <> '{}' order by n`
 /** `receipt` is the same in each database that lists the transaction. */
-const HALVES = `select n, closes, md5('completed ' || coalesce(document::json ->> 'request', id || ' ' || committed_ms))::uuid as receipt,
-    count(*) over (partition by generation, id, committed_ms) > 1 as "hasParts"
-  from meridian.lost where closes <> '{}' order by n`
+const ENTRY = `select document, statements, md5('completed ' || coalesce(document::json ->> 'request', id || ' ' || committed_ms))::uuid as receipt,
+    exists (select from meridian.lost o where (o.shard, o.id, o.committed_ms) = (l.shard, l.id, l.committed_ms) and o.n <> l.n) as "hasParts"
+  from meridian.lost l where n = $1 and closes <> '{}'`
+/** Whether this origin has listed the request $1, and has completed or dropped it since. */
+const IS_SETTLED = `select true from meridian.mixed_receipt where id = ${listingOf('$1')}
+  and not exists (select from meridian.lost where closes <> '{}' and document::json ->> 'request' = $1)`
+const STREAMLESS = `select request, (select node from unnest($1::text[]) node where request = ${closureOf('node')}) from ${STREAMLESS_CLOSURES}`
+const OWN_CLOSURE = `select keys from meridian.mixed_hold where request = ${closureOf("''")}`
 
 interface Half {
   readonly n: string
   readonly closes: readonly string[]
+}
+
+interface Entry {
+  readonly document: string
+  readonly statements: string
   readonly receipt: string
   /** Its transaction has several entries. */
   readonly hasParts: boolean
@@ -87,28 +99,61 @@ export class Completer {
     }
     for (const n of this.#waits.keys()) if (!left.some((half) => half.n === n)) this.#waits.delete(n)
     this.notes = this.#notesOn(left)
-    return left.length === 0 ? 'settled' : 'unfinished'
+    const hasNoOthers = await this.#followStreamless(signal).catch(() => false)
+    return left.length === 0 && hasNoOthers ? 'settled' : 'unfinished'
   }
 
-  async #complete(half: Half, signal: AbortSignal): Promise<void> {
-    const { self, session, peers, log } = this.#parts
-    if (half.hasParts) throw new Obstacle('it is too large')
-    const sql = 'select document, statements from meridian.lost where n = $1'
-    const [entry] = await session.forSteps.use((db) =>
-      rows<Record<'document' | 'statements', string>>(db, sql, [half.n]),
+  /** Asks the nodes from which no marks come what they still close. One that was removed closes nothing. @returns if none was asked */
+  async #followStreamless(signal: AbortSignal): Promise<boolean> {
+    const { session, peers } = this.#parts
+    const found = await session.forSteps.use((db) =>
+      rows<{ request: string; node: string | null }>(db, STREAMLESS, [[...peers.keys()]]),
     )
-    if (entry === undefined) return
-    const { changes } = JSON.parse(entry.document) as { changes: Change[] }
-    const atHome = async (db: Database): Promise<void> => {
-      await completeAt(db, session.state.keyType, half.receipt, changes, entry.statements)
-      if ((await awaitReadersAt(db, self, 'all')) === undefined) throw new Error('a region has not confirmed its rows')
+    for (const { request, node } of found) {
+      const keys = await peers.get(node ?? '')?.use(AT_PEER, (db) => value<string>(db, OWN_CLOSURE), signal)
+      await session.forSteps.use((db) =>
+        keys === undefined
+          ? db.query('select meridian.end_hold($1)', [request])
+          : db.query('select meridian.note_closed($1, $2)', [node, keys]),
+      )
     }
-    const home = findHome([session.state, ...[...peers.values()].map(({ state }) => state)])
-    const peer = peers.get(home ?? '')
-    if (home !== self && peer === undefined) throw new Error('no home answers')
-    await (peer?.use(AT_HOME, atHome, signal) ?? session.forSteps.use(atHome))
-    await session.forSteps.use((db) => durably(db, () => db.query('delete from meridian.lost where n = $1', [half.n])))
-    log.info({ entry: half.n, home }, 'the lost global rows of a transaction have reached the home')
+    return found.length === 0
+  }
+
+  async #complete({ n, closes }: Half, signal: AbortSignal): Promise<void> {
+    const { self, session, peers, log } = this.#parts
+    const [entry] = await session.forSteps.use((db) => rows<Entry>(db, ENTRY, [n]))
+    if (entry === undefined) return
+    // Only a former home's entry has an LSN.
+    const { changes, request, lsn } = JSON.parse(entry.document) as {
+      changes: Change[]
+      request?: string
+      lsn?: number
+    }
+    if (request === undefined || lsn === undefined || !(await this.#isSettledAtOrigin(request, signal))) {
+      if (entry.hasParts) throw new Obstacle('it is too large')
+      const atHome = async (db: Database): Promise<void> => {
+        await completeAt(db, session.state.keyType, { ...entry, changes, closes })
+        if ((await awaitReadersAt(db, self, 'all')) === undefined)
+          throw new Error('a region has not confirmed its rows')
+      }
+      const home = findHome([session.state, ...[...peers.values()].map(({ state }) => state)])
+      const peer = peers.get(home ?? '')
+      if (home !== self && peer === undefined) throw new Error('no home answers')
+      await (peer?.use(AT_PEER, atHome, signal) ?? session.forSteps.use(atHome))
+    }
+    await session.forSteps.use((db) => durably(db, () => db.query('delete from meridian.lost where n = $1', [n])))
+    log.info({ entry: n }, 'a transaction that a takeover had left half done is settled')
+  }
+
+  /** The receipt of a completion stays behind when the home moves, and a drop leaves none. @throws if the origin may be silent */
+  async #isSettledAtOrigin(request: string, signal: AbortSignal): Promise<boolean> {
+    const answers = await Promise.allSettled(
+      this.#parts.peers.values().map((peer) => peer.use(AT_PEER, (db) => value(db, IS_SETTLED, [request]), signal)),
+    )
+    if (answers.some((answer) => answer.status === 'fulfilled' && answer.value === true)) return true
+    if (answers.some(({ status }) => status === 'rejected')) throw new Error('a region does not answer')
+    return false
   }
 
   #notesOn(halves: readonly Half[]): string[] {
@@ -140,9 +185,7 @@ export class Completer {
 async function completeAt(
   db: Database,
   type: KeyType,
-  receipt: string,
-  changes: readonly Change[],
-  script: string,
+  { receipt, statements, changes, closes }: Entry & Pick<Half, 'closes'> & { readonly changes: readonly Change[] },
 ): Promise<void> {
   const complete = async (): Promise<void> => {
     // A former home has the rows too, but fails here.
@@ -153,7 +196,9 @@ async function completeAt(
     /** Whether the row has these values, or without them, is absent. */
     const isAs = async (change: Change, key: Row, values: Row | undefined): Promise<boolean> =>
       ((await value(db, hasRowSql(change, key, values))) === true) === (values !== undefined)
-    let isApplied = true
+    // Another transaction may have stored the same value as an update, such as the next number of a counter.
+    const operations = new Set(byRow.map(({ first }) => first.operation))
+    let isApplied = operations.has('insert') || !operations.has('update')
     for (const { key, last } of byRow) isApplied &&= await isAs(last, key, last.new)
     if (isApplied) return
     // The other regions may have referred to a row since, or relied on it.
@@ -163,7 +208,14 @@ async function completeAt(
         throw new Obstacle(`it updates a row of ${first.table}, whose former values are not known`)
       if (!(await isAs(first, key, first.old))) throw new Obstacle(`a row of ${first.table} has changed since`)
     }
-    await db.query(script)
+    const erased = `select true from meridian.erased_tenant where 'x' || encode(${keySql(type, 'tenant')}, 'hex') = any($1) limit 1`
+    if (await value(db, erased, [closes])) throw new Obstacle('its tenant was erased')
+    // A script does not test the claims of other regions' tenants.
+    const claimed = 'select relation::text from meridian.claimed_index where relation = any($1::regclass[]) limit 1'
+    const tables = byRow.map(({ first }) => quoteTable({ schema: first.schema, name: first.table }))
+    const withClaims = await value<string>(db, claimed, [tables])
+    if (withClaims !== undefined) throw new Obstacle(`it writes ${withClaims}, whose unique values are claimed`)
+    await db.query(statements)
   }
   await transaction(db, complete, { ...OUTPUT, lock_timeout: '2s' }).catch((error: unknown) => {
     // These classes are a bad value, a violated constraint, and a table that has changed.

@@ -27,6 +27,9 @@ export interface Rest {
 /** A key in the form that holds have. */
 export const heldKey = (key: Key): string => `x${Buffer.from(keyBytes(key)).toString('hex')}`
 
+/** SQL for the receipt by which the origin of a request remembers that it has listed the request as a half. */
+export const listingOf = (request: string): string => `md5('listed ' || ${request})::uuid`
+
 const CLOSE = `update meridian.lost set closes = array(select unnest(closes) union select jsonb_array_elements_text(value) order by 1)
   from jsonb_each($1) where n = key::bigint`
 
@@ -39,27 +42,37 @@ export async function closeHalves(db: Database, byEntry: ReadonlyMap<string, Res
 const INSERTED = `select n, relation, key::text from meridian.lost, jsonb_array_elements(document::jsonb -> 'changes') change,
     meridian.referable_keys(to_regclass(format('%I.%I', change ->> 'schema', change ->> 'table')), change -> 'new')
   where closes is not null and change ->> 'operation' = 'insert'`
-const REFERENCES = `select relation, keys::text, child, tenant_column as column, source, refers
+const REFERENCES = `select relation, keys::text, child, tenant_column as column, source,
+    case when $2 then condition else refers end as refers
   from meridian.references_to($1) where tenant_column is not null`
 type Reference = Record<'relation' | 'keys' | 'child' | 'column' | 'source' | 'refers', string>
 
 /**
  * Closes the tenants that refer to a lost global row. The former home has shown it to other transactions.
  *
- * @param lost the keys whose rows are given up too
+ * @param kept the keys whose rows here count
+ * @param hasNewRows the global rows here are the new home's, which may have a lost key again
  */
-export async function closeReferrers(db: Database, type: KeyType, lost: readonly KeyRange[] = []): Promise<void> {
+export async function closeReferrers(
+  db: Database,
+  type: KeyType,
+  kept: readonly KeyRange[],
+  hasNewRows: boolean,
+): Promise<void> {
   const inserted = await rows<Record<'n' | 'relation' | 'key', string>>(db, INSERTED)
   if (inserted.length === 0) return
   const entries = Map.groupBy(inserted, ({ relation, key }) => relation + key)
   const graves = JSON.stringify(inserted.map(({ relation, key }) => ({ relation, key: JSON.parse(key) as unknown })))
   const byEntry = new Map<string, Rest>()
-  for (const { relation, keys, child, column, source, refers } of await rows<Reference>(db, REFERENCES, [graves])) {
+  for (const { relation, keys, child, column, source, refers } of await rows<Reference>(db, REFERENCES, [
+    graves,
+    hasNewRows,
+  ])) {
     const tenantSql = `c.${quoteName(column)}`
     const sql = `with typed as (select $1::jsonb) select distinct e.key::text, ${tenantSql}::text as tenant from ${child} c, ${source} where ${refers} and ${tenantSql} is not null`
     for (const { key, tenant } of await rows<Record<'key' | 'tenant', string>>(db, sql, [keys])) {
       const closed = keyOfTenant(type, tenant)
-      if (lost.some((range) => rangeContains(range, closed))) continue
+      if (!kept.some((range) => rangeContains(range, closed))) continue
       for (const { n } of entries.get(relation + key) ?? [])
         getOrInsert(byEntry, n, () => ({ keys: new Set<string>() })).keys.add(heldKey(closed))
     }

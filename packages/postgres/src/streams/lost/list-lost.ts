@@ -1,7 +1,7 @@
 import { keyBytes } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
-import { byStart, holds, keysOf } from '../../db/key-sets.ts'
+import { byStart, holds, keysOf, minus } from '../../db/key-sets.ts'
 import { durably } from '../../stored/durably.ts'
 import { homeKeys } from '../../stored/home-keys.ts'
 import { newId } from '../../stored/names.ts'
@@ -83,7 +83,8 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     }
     if (halves.size > 0) {
       await closeHalves(db, halves)
-      await closeReferrers(db, local.keyType, parts)
+      const owned = local.copies.filter(({ state }) => state === 'leading')
+      await closeReferrers(db, local.keyType, minus(owned, parts), false)
     }
     for (const list of lists) {
       if (list.gap === undefined) continue

@@ -133,7 +133,8 @@ export async function makeStream(
       const staged = await stageRows({ db, owner: sourceDb }, publication, keys, snapshot)
       if (reliesOnPeers(local, keys)) await context.confirmPeers()
       // Tenants could refer to a lost row until now.
-      await begin(() => replaceRows(db, staged).then(() => closeReferrers(db, local.keyType)))
+      const current = local.copies.filter(({ state }) => state === 'leading' || state === 'following')
+      await begin(() => replaceRows(db, staged).then(() => closeReferrers(db, local.keyType, current, true)))
     } else if (small) {
       await begin(() => insertRows(context, name, small)).catch((error: unknown) => {
         leaveToPostgres(context, error)
