@@ -369,7 +369,7 @@ it('a proxy goes by the home, also for a role that no agent has seen yet, and by
 
 it('a proxy hears of a change at the home while the database of its own region is silent', async () => {
   await using folder = await tempDir('logins-')
-  const { use } = Connections.prototype
+  const use = Reflect.get(Connections.prototype, 'use')
   using _ = vi.spyOn(Connections.prototype, 'use').mockImplementation(function (work) {
     return work === readAddressRules ? new Promise(() => {}) : use.call(this, work)
   })

@@ -74,8 +74,7 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const known = destinations.copyAt(server.address)
   // Rows do not matter if the database owns all tenants and has closed none, or will reject the statement because its
   // transaction has failed.
-  const hasAllOpen = known?.ownsAll === true && destinations.holdsAt(server.address)?.isEmpty !== false
-  const checksRows = !hasAllOpen && !isRejected(session, statement)
+  const checksRows = (known?.ownsAll !== true || hasHolds(session)) && !isRejected(session, statement)
   // Until the first move, most statements need no analysis.
   if (!checksRows && !mayUseRegionalState(session, statement)) return UNCHECKED
 
@@ -115,6 +114,9 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const ownedSql = outcome.takesOwnedRows === true ? subject.ownedSql : undefined
   return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery, ownedSql }
 }
+
+const hasHolds = ({ destinations, server }: RoutedSession): boolean =>
+  destinations.holdsAt(server.address)?.isEmpty === false
 
 /** Returns the text that limits a statement with SKIP LOCKED to the rows of its database, if there is one. */
 function ownedSqlOf(
