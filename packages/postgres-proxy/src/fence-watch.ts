@@ -466,8 +466,10 @@ export class FenceWatch {
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
     let hasChanged = fence.shards !== this.#fence?.shards || fence.forced?.untilMs !== this.forced?.untilMs
     if (fence.setting !== this.#fence?.setting) this.#events.onSetting(fence.setting ?? undefined)
-    // A migration may change the schema during a pause, so the cached fingerprint of the schema must be read again.
-    if (fence.isPaused || this.#fence?.isPaused === true) this.copy.forgetFingerprint()
+    // A migration may change the schema during a pause, so the cached fingerprint of the schema must be read again. A short
+    // pause can lie between two polls, and then only its notification shows it.
+    const wasPaused = this.#fence?.isPaused === true || this.#pausedAtMs > this.#sentAtMs
+    if (fence.isPaused || wasPaused) this.copy.forgetFingerprint()
     this.#fence = fence
     this.#sentAtMs = sentAtMs
     this.#hasUnknownRecall = false

@@ -15,6 +15,7 @@ import { PASSING_MAX } from './cancels.ts'
 import { sendCancel } from './dial.ts'
 import { HeldAdmission } from './held-admission.ts'
 import { Users } from './login/users.ts'
+import { CopyWatch } from './routing/facts/copy-watch.ts'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { STATEMENT_BYTES_MAX } from './sql/statement-watch.ts'
 import { countMainThreadWork } from './testing/main-thread-work.ts'
@@ -279,6 +280,16 @@ describe('a move', () => {
     const held = answer
     await agent.query(`select setval('meridian.paused_until', 0)`)
     expect(await held).toBe('east')
+    await Promise.all([client.end(), agent.end()])
+  })
+
+  it('doubts its catalog after a pause that no poll has seen', async () => {
+    await using proxy = await regions.startProxy()
+    const [client, agent] = [await proxy.connect(), await regions.east.database.connect('postgres')]
+    await write(client)
+    using forgotten = vi.spyOn(CopyWatch.prototype, 'forgetFingerprint')
+    await agent.query(`notify ${PAUSE_CHANNEL}`)
+    expect(await waitFor('the fingerprint is forgotten', () => forgotten.mock.calls.length > 0)).toBe(true)
     await Promise.all([client.end(), agent.end()])
   })
 

@@ -49,7 +49,7 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   // PostgreSQL rejects the statement anyway, because its transaction has failed.
   if (statement.isRejected) return run('transaction-has-failed')
   if (database.ownsAll) return run('owns-all-tenants')
-  if (usesOnlyNamedTenant(analysis, facts)) return onNamedTenant(analysis, facts)
+  if (usesOnlyNamedTenant(analysis, facts)) return routeNamed(analysis, facts)
 
   // A policy such as `tenant_id = current_setting('app.tenant')` confines the statement (`bySettings`). `narrowed` is the
   // analysis with that setting's value, and undefined until the proxy has fetched it.
@@ -63,6 +63,12 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
   // A cursor or portal (`isReadLater`) evaluates that setting when its rows are fetched, so the proxy must check it again then.
   const isReadLater = narrowed !== analysis && areChecksOn(facts) && statement.isReadLater
   return isReadLater && !runsForAnyTenant(analysis, facts) ? { ...outcome, reliesOnSettings: narrowed } : outcome
+}
+
+/** The catalog matters here only after a pause, in which a global table may have become a tenant table. */
+function routeNamed(analysis: StatementAnalysis, facts: Facts): Route {
+  const isInDoubt = facts.database.isCatalogOlderThanPause && analysis.touches.has('global')
+  return isInDoubt && !canTrustCatalog(analysis, analysis, facts) ? wait('catalog') : onNamedTenant(analysis, facts)
 }
 
 /** A statement that writes one tenant and reads all has two parts, and runs only where both can. */
