@@ -17,12 +17,12 @@ const SCHEMA = `begin;
   create table bills (id int primary key, tenant bigint not null);
   create table addresses (id int primary key, cart int references carts);
   create table labels (id int primary key, address int not null references addresses);
-  create table uses (id int primary key, cart int references carts, bill int references bills);
+  create table uses (id int primary key, cart int references carts, bill int references bills, above int references uses);
   insert into orgs values (1, 'one'), (2, 'two'), (11, 'eleven'), (12, 'twelve');
   insert into members select id, id, slug from orgs; insert into grants select id, id from orgs;
   insert into bills select id, id from orgs;
   commit;
-  alter table addresses add bill int references bills;`
+  alter table addresses add bill int references bills, add above int references addresses;`
 
 // One cluster goes through all cases, under writes. `us` is the home and owns the tenants below 10, and `eu` owns the others.
 describe('schema kind', () => {
@@ -60,7 +60,9 @@ describe('schema kind', () => {
   const copies = (): number[] => shop.regions.sites.map((site) => site.count('copy-rows'))
 
   it('gives a new table all its possible parents', () => {
-    expect(created).toContainEqual(expect.objectContaining({ name: 'uses', kind: 'tenant', via: ['bill', 'cart'] }))
+    expect(created).toContainEqual(
+      expect.objectContaining({ name: 'uses', kind: 'tenant', via: ['bill', 'cart', 'above'] }),
+    )
   })
 
   it('makes a global table a tenant table, and claims its unique values', async () => {
@@ -173,6 +175,18 @@ describe('schema kind', () => {
       }
       await shop.regions.eu.sql('insert into addresses (id, bill) values (11, 11)')
       await untilIds('addresses where tenant = 11', '11')
+    })
+
+    it('gives global rows the tenant of their ancestors in the same table', async () => {
+      await shop.regions.us.sql(
+        'insert into addresses (id, above) values (30, 11), (31, 30), (32, 0), (33, 2), (34, 33), (35, 34)',
+      )
+      await untilIds('addresses where id >= 30', '30 31 32 33 34 35')
+      await kind('addresses --to tenant --via cart --via bill --via above')
+      expect(await ids('addresses where id >= 30')).toEqual(['30 31 32 33 34 35', '30 31 32'])
+      expect(await ids('addresses where tenant = 11')).toEqual(['11 30 31', '11 30 31'])
+      await shop.regions.eu.sql('insert into addresses (id, above) values (36, 31)')
+      await untilIds('addresses where tenant = 11', '11 30 31 36')
     })
 
     it('is finished by the agent of a database that misses the commit, and by running it again', async () => {

@@ -92,6 +92,8 @@ export interface ParentKey {
   readonly key: ForeignKey
   /** Builds the join condition between a row and its parent, from their aliases. */
   readonly joins: (row: string, parent: string) => string
+  /** The key refers to its own table, as that of a reply does. The `parent` of a {@link Via} is then that table without `via`. */
+  readonly isOwn?: boolean
 }
 
 /** How a child table gets its tenant: Meridian fills its tenant column from the first parent row that has a tenant. */

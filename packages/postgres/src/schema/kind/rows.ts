@@ -7,6 +7,7 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import { readRelations } from '../../setup/catalog.ts'
 import type { ParentKey, Sharded } from '../../setup/catalog.ts'
 import { keysTo, readParentKey } from '../../setup/children/parent-keys.ts'
+import { ancestorsSql } from '../../setup/children/tenant-of.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { inAll } from '../run/login/databases.ts'
 import type { Databases, Member } from '../run/login/databases.ts'
@@ -64,12 +65,17 @@ const lacksParent = ({ key, joins }: ParentKey): string =>
 export function divideSql({ keyType }: Databases, { divided, partial }: KindPlan): string[] {
   return divided.flatMap(({ tenant, via, ...table }) =>
     partial.map((member) => {
-      const orphaned = via?.parents.map(lacksParent).join(' or ') ?? 'false'
-      const hasColumn = via === undefined || via.present !== undefined
-      const isForeign = hasColumn
-        ? `case when ${quoteName(tenant.name)} is null then ${orphaned} else ${rangesCondition(keyType, tenant.name, lackedBy(member))} end`
-        : orphaned
-      return `delete from ${quoteTable(table)} c where ${isOneOf([member])} and (${isForeign})`
+      const { parents = [], present } = via ?? { present: tenant }
+      const isForeign = (orphaned: string): string =>
+        present === undefined
+          ? orphaned
+          : `case when ${quoteName(tenant.name)} is null then ${orphaned} else ${rangesCondition(keyType, tenant.name, lackedBy(member))} end`
+      const lacking = parents.map(lacksParent).join(' or ') || 'false'
+      // A parent in the same table is deleted only by this very statement.
+      const descends = parents.some(({ isOwn }) => isOwn)
+        ? ` or exists (select from ${ancestorsSql(parents, 'c', 'c')} where ${isForeign(lacking)})`
+        : ''
+      return `delete from ${quoteTable(table)} c where ${isOneOf([member])} and (${isForeign(lacking + descends)})`
     }),
   )
 }

@@ -50,7 +50,8 @@ async function furtherParentFindings(
     // A key that includes the tenant column refers to nothing while that is NULL.
     if (column === undefined || key.columns.includes(table.tenant.name) || taken.some((each) => each.key === key))
       continue
-    if (!descendsFrom(target, table) && hasReadableTenant(target))
+    const mayLead = isSame(target, table) ? listed.length > 0 : !descendsFrom(target, table)
+    if (mayLead && hasReadableTenant(target))
       further.push({ ...(await readParentKey(db, table, column, key)), parent: target })
   }
   if (further.length === 0) return []

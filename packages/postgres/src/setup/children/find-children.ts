@@ -8,7 +8,7 @@ import { TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
 import { OUR_COLUMN } from '../../stored/sql/child-sql.ts'
 import { recordedColumn } from '../../stored/sql/kind-sql.ts'
 import { isSame, WITH_PARTITIONS } from '../catalog.ts'
-import type { Column, ReplicatedTable, Relation, Sharded, Via } from '../catalog.ts'
+import type { Column, ParentKey, ReplicatedTable, Relation, Sharded, Via } from '../catalog.ts'
 import { refused } from '../check/finding.ts'
 import type { Finding } from '../check/finding.ts'
 import { findReplicatedTable, findSharded } from '../check/table-findings.ts'
@@ -19,6 +19,8 @@ import { keysTo, readParentKey } from './parent-keys.ts'
 // row. The parent may be a child too. A table such as `addresses` may list several columns, one for each possible parent.
 
 type Parent = Via['parents'][number]
+/** A parent, before the table itself is known that may be one. */
+type Link = ParentKey & { readonly parent?: Sharded }
 
 /** Adds to each listed table the `via` that is recorded in the database, unless the tables file gives one. */
 export async function withInstalledVia(
@@ -52,14 +54,18 @@ export async function findTenantTables(
   const judge = async (listed: ShardedTable, path: readonly ShardedTable[]): Promise<Sharded | Finding> => {
     const table = findReplicatedTable(relations, listed)
     if (listed.via === undefined || 'severity' in table) return findSharded(relations, listed)
-    const parents: Parent[] = []
+    const parents: Link[] = []
     for (const via of viaColumns(listed)) {
       const parent = await parentBy(table, listed, via, path)
       if (typeof parent !== 'string') parents.push(parent)
       // An installed child is not refused, because a migration may have dropped its key or its parent. It keeps its tenant column.
       else if (!wasInstalled(table)) return refused('child', formatTable(table), parent)
     }
-    return parents.length === 0 ? findSharded(relations, listed) : childOf(db, table, listed, parents)
+    if (parents.some(({ isOwn }) => !isOwn)) return childOf(db, table, listed, parents)
+    const [own] = parents
+    return own && !wasInstalled(table)
+      ? refused('child', formatTable(table), isOwnParent(own.column))
+      : findSharded(relations, listed)
   }
   /** The parent to which the column `via` refers, or why there is none. */
   const parentBy = async (
@@ -67,7 +73,7 @@ export async function findTenantTables(
     listed: ShardedTable,
     via: string,
     path: readonly ShardedTable[],
-  ): Promise<Parent | string> => {
+  ): Promise<Link | string> => {
     if (via === listed.column) return `has ${via} as its tenant column, so it needs no "via".`
     const keys = keysTo(relations, table, tables)
     const { key, target } = keys.find((each) => each.key.columns.includes(via)) ?? {}
@@ -80,8 +86,8 @@ export async function findTenantTables(
           : 'Add one, or list the table under "directory" or "global".'
       return `has no foreign key on ${via} to a table under "tables". ${advice}`
     }
-    if (path.includes(target))
-      return `is its own parent by ${via}. Name a foreign key that leads to a table with a tenant column.`
+    if (target === listed) return { ...(await readParentKey(db, table, via, key)), isOwn: true }
+    if (path.includes(target)) return isOwnParent(via)
     const parent = await find(target, path)
     if ('severity' in parent) return `gets its tenant from ${formatTable(target)}, which is refused.`
     return { ...(await readParentKey(db, table, via, key)), parent }
@@ -89,6 +95,9 @@ export async function findTenantTables(
   for (const listed of tables) await find(listed, [])
   return [...found.values()]
 }
+
+const isOwnParent = (via: string): string =>
+  `is its own parent by ${via}. Name a foreign key that leads to a table with a tenant column.`
 
 /** Whether `install` has finished this table, and given it the triggers that refuse writes in the wrong region. */
 const wasInstalled = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
@@ -101,8 +110,9 @@ async function childOf(
   db: Database,
   table: ReplicatedTable,
   listed: ShardedTable,
-  parents: readonly Parent[],
+  links: readonly Link[],
 ): Promise<Sharded | Finding> {
+  const others = links.filter((link): link is Parent => link.parent !== undefined)
   const isMarked = await value<boolean>(
     db,
     `select exists (select from pg_attribute
@@ -110,11 +120,11 @@ async function childOf(
     [table.schema, table.name, listed.column, OUR_COLUMN],
   )
   const [present, isPending] = [table.columns.find(({ name }) => name === listed.column), !wasInstalled(table)]
-  const notNull = parents.some(
+  const notNull = others.some(
     ({ key, parent }) =>
       parent.tenant.notNull && table.columns.every((each) => each.notNull || !key.columns.includes(each.name)),
   )
-  const widest = parents
+  const widest = others
     .map(({ parent }) => parent.tenant)
     .reduce((a, b) => (BY_WIDTH.indexOf(b.builtIn) > BY_WIDTH.indexOf(a.builtIn) ? b : a))
   const added: Column = {
@@ -130,6 +140,7 @@ async function childOf(
   const planned = { ...table, columns: [...table.columns.filter((each) => each !== present), tenant] }
   const sharded = findSharded([planned, ...table.partitions], listed)
   if ('severity' in sharded) return sharded
+  const parents = links.map((link) => ({ parent: sharded, ...link }))
   return { ...sharded, via: { parents, present, isAdded: present === undefined || isMarked === true, isPending } }
 }
 

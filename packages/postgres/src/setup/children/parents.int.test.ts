@@ -170,6 +170,38 @@ it('names the parent that the file lacks, and adds it only if no row has to chan
   expect((await installedTables(db)).tables.find(({ name }) => name === 'addresses')?.via).toEqual(['cart', 'bill %s'])
 })
 
+it('gives a reply the tenant of its thread, at any depth', async () => {
+  const database = await server.createDatabase(
+    'replies',
+    `${SHOP}; create table remarks (id int primary key, bill int references bills, "to" int references remarks);
+     insert into remarks values (4, null, 3), (3, null, 2), (2, null, 1), (1, 2, null), (5, null, 6), (6, null, 5), (7, 1, 7)`,
+  )
+  const fileOf = (via: string[]) => ({
+    ...BOTH,
+    tables: [...BOTH.tables, { schema: 'public', name: 'remarks', column: 't', via }],
+  })
+  const [db, app] = [await database.connect(), await database.session()]
+  expect(await found(db, fileOf(['bill']))).toEqual([
+    expect.stringMatching(/^warning remarks has 1 global row that refers to a tenant by to.*via: \[bill, to\]/),
+  ])
+  expect(await found(db, fileOf(['to', 'bill']))).toEqual([])
+  await install(db, fileOf(['to', 'bill']), OPTIONS)
+  expect([await tenantsOf(db, 'remarks'), await found(db)]).toEqual(['1:2 2:2 3:2 4:2 5: 6: 7:1', []])
+  for (const [sql, tenants] of [
+    [
+      'insert into remarks values (8, null, 4), (9, 2, 8); delete from remarks where id in (5, 6)',
+      '1:2 2:2 3:2 4:2 7:1 8:2 9:2',
+    ],
+    ['update bills set t = 5 where id = 2', '1:5 2:5 3:5 4:5 7:1 8:5 9:5'],
+    ['delete from remarks where id = 9; update remarks set "to" = 7 where id = 3', '1:5 2:5 3:1 4:1 7:1 8:1'],
+  ] as const) {
+    await app.query(sql)
+    expect(await tenantsOf(db, 'remarks'), sql).toBe(tenants)
+  }
+  await expect(app.query('insert into remarks values (9, 2, 8)')).rejects.toThrow('belong to different tenants')
+  await uninstall(db)
+})
+
 it('makes the only parent decide, also if it is global', async () => {
   const { db, app } = await shop('global', fileWith('cart'))
   await app.query('insert into notes values (2, 1); update addresses set cart = 9 where id = 1')

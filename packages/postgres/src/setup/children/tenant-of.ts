@@ -8,22 +8,43 @@ import type { ParentKey, ReplicatedTable } from '../catalog.ts'
 export function tenantOf({ tenant, via }: ReplicatedTable, row: string): string {
   const own = tenant === undefined ? 'null' : `${row}.${quoteName(tenant.name)}`
   if (via?.isPending !== true) return own
-  const inherited = ofParents(via.parents, row, ({ parent }, alias) => tenantOf(parent, alias))
+  const inherited = ofParents(via.parents, row, ({ parent, isOwn }, alias) =>
+    isOwn && via.present === undefined ? 'null' : tenantOf(parent, alias),
+  )
   return via.present === undefined ? inherited : `coalesce(${own}, ${inherited})`
 }
 
-/** SQL for a value of the first of a row's parents in which it is not NULL. `expression` gets the alias of the parent row. */
+/**
+ * SQL for a value of the first of a row's parents in which it is not NULL. `expression` gets the alias of the parent row. Parents in
+ * the row's own table come last, and are followed up to any height.
+ */
 export function ofParents<T extends ParentKey>(
   parents: readonly T[],
   row: string,
   expression: (parent: T, alias: string) => string,
 ): string {
   const alias = `${row}_`
-  const lookups = parents.map(
+  const [own, others] = [parents.find(({ isOwn }) => isOwn), parents.filter(({ isOwn }) => !isOwn)]
+  const lookups = others.map(
     (each) =>
       `(select ${expression(each, alias)} from ${quoteTable(each.key.target)} ${alias} where ${each.joins(row, alias)})`,
   )
+  if (own !== undefined) {
+    const found = `coalesce(${expression(own, alias)}, ${ofParents(others, alias, expression)})`
+    lookups.push(`(select ${found} from ${ancestorsSql(parents, row, alias)} where ${found} is not null limit 1)`)
+  }
   return lookups.length === 1 ? lookups.join() : `coalesce(${lookups.join(', ')})`
+}
+
+/** For `from`: as `alias`, each row of its own table from which `row` descends. Some key must refer to that table. */
+export function ancestorsSql(parents: readonly ParentKey[], row: string, alias: string): string {
+  const keys = parents.filter(({ isOwn }) => isOwn)
+  const table = keys.map(({ key }) => quoteTable(key.target))[0]
+  const above = (below: string): string =>
+    `${table} above_ where ${keys.map(({ joins }) => `(${joins(below, 'above_')})`).join(' or ')}`
+  const at = (each: string): string => `up_ join ${table} ${each} on ${each}.ctid = place_ and ${each}.tableoid = part_`
+  return `(with recursive up_ (part_, place_) as (select above_.tableoid, above_.ctid from ${above(row)}
+      union select above_.tableoid, above_.ctid from ${at('below_')}, ${above('below_')}) table up_) ${at(alias)}`
 }
 
 /** Whether the connected role can read all tables that {@link tenantOf} needs. */

@@ -234,7 +234,9 @@ function addFurtherParents({ links }: SchemaGraph, kinds: Kinds, withGlobalRows:
     if (kind.kind !== 'tenant' || kind.via === undefined || hasTenant(table)) continue
     const further = (linksFrom.get(table) ?? []).filter(({ to }) => !descendsFrom(to, table))
     const parents = [...new Set([...parentsOf(table), ...further])]
-    const columns = [...new Set(parents.map(viaIn))]
+    // A reply belongs to the tenant of its thread.
+    const own = table.foreignKeys.flatMap(({ target, columns }) => (isSame(target, table) ? columns.slice(0, 1) : []))
+    const columns = [...new Set([...parents.map(viaIn), ...own])]
     if (columns.length === 1) continue
     const doubt = parents.some(({ isRequired }) => isRequired) ? undefined : nullDoubt(columns)
     kinds.set(table, { ...kind, ...viaOf(columns), reason: `child of ${targetsOf(parents).join(' or ')}`, doubt })

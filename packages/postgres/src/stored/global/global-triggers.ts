@@ -36,7 +36,7 @@ const NULLABLE_TABLE = `select true from unnest($1::text[], $2::name[], $3::json
   where case when via <> '[]' and (a.attname is null or col_description(a.attrelid, a.attnum) = ${quoteText(OUR_COLUMN)}
       and not exists (select from pg_trigger where tgrelid = a.attrelid and tgname = '${TRUNCATE_TRIGGER}'))
     then not exists (select from pg_constraint k join pg_attribute own on own.attrelid = conrelid and own.attnum = any(conkey)
-      where conrelid = to_regclass(relation) and contype = 'f' group by k.oid having bool_or(via ? own.attname) and every(own.attnotnull))
+      where conrelid = to_regclass(relation) and contype = 'f' and confrelid <> conrelid group by k.oid having bool_or(via ? own.attname) and every(own.attnotnull))
     else not a.attnotnull end limit 1`
 
 /** Whether some table can have global rows, once `install` has run. Only then are tombstones streamed. */

@@ -181,7 +181,9 @@ function addChildren(
     const { table, key, tenant } = link
     // `own` is set if the foreign key includes the parent's tenant column. The child then has a tenant column already.
     const own = key.columns[key.targetColumns.indexOf(tenant)]
-    const keys = isRequired(table, key.columns) ? [key] : linksOf(table).map((each) => each.key)
+    // A reply belongs to the tenant of its thread.
+    const toItself = table.foreignKeys.filter(({ target }) => isSame(target, table))
+    const keys = isRequired(table, key.columns) ? [key] : [...linksOf(table).map((each) => each.key), ...toItself]
     const via = [...new Set(keys.flatMap(({ columns }) => columns.slice(0, 1)))]
     const parents = keys.map(({ target, columns }) => `${formatTable(target)} by ${columns[0]}`).join(' or of ')
     kinds.set(
