@@ -182,6 +182,7 @@ describe('the cascade of a deleted global row', () => {
     await billsIn(regions, { 57: eu })
     await regions.until('commits wait for eu', () => us.positions().some(({ synchronous }) => synchronous))
     const app = await us.database.session()
+    await app.query(`set application_name = 'meridian test'`)
     await app.query('delete from users where id = 2')
     await onlyUsers(regions, [1, 3])
     // The lock of the check would otherwise have ended only with the timeout of its idle transaction.

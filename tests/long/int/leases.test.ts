@@ -61,7 +61,7 @@ it('goes on without Meridian while its range has no standby, until the database 
   await servers[0]?.stop()
   await servers[0]?.start()
   expect(await regions.until('it answers', () => leasesAt(us))).toEqual(['ended'])
-  await expect(us.sql(INSERT)).rejects.toThrow('NO_REGION_LEASE')
+  await expect(us.sql(INSERT)).rejects.toThrow('NOT_LEADER')
 
   await regions.startServer('us')
   await us.startAgent()
