@@ -47,7 +47,10 @@ beforeAll(async () => {
   await eu.sql(`insert into people values (20, 'taken'), (14, 'again'); insert into members values (57, 14);
     update people set name = 'Grace' where id = 2`)
   regions.cutOff('us', false)
-  await regions.noted(us, /^closed tenants: 1, 4, 5, 7\. .* of 4 transactions .* it deletes rows/)
+  await regions.noted(
+    us,
+    /^closed tenants: 1, 4, 5, 7\. .* of 4 transactions .*it deletes rows; duplicate key.*too large/,
+  )
   await regions.settled()
 }, 400_000)
 afterAll(() => stack.disposeAsync())
@@ -92,7 +95,10 @@ it('opens a tenant when a person has run the script, has erased it, or has accep
   const urls = regions.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
   await regions.until('the erasure', () => command(`tenant erase shop/4 ${urls} --yes --reason test`), ['FINDINGS'])
   await opens(4)
-  await command('quarantine drop shop --yes')
-  for (const tenant of [5, 7]) await opens(tenant)
+  expect(await command('quarantine list shop/5')).toMatch(/0; closes 5 +UPDATE/)
+  expect(await command('quarantine drop shop/5 --yes')).toMatch(/^1 transaction .*\nclosed tenants that open: 5\n/)
+  await opens(5)
+  expect(await command('quarantine drop shop --yes')).toContain('closed tenants that open: 7')
+  await opens(7)
   await regions.until('no note is left', () => !regions.us.agent.status().notes.join().includes('closed tenants'))
 })

@@ -255,7 +255,7 @@ describe('a takeover', () => {
     await shop.fenceOpen(eu, 0)
     await eu.sql('update counters set n = 2')
     faults.failing = undefined
-    await shop.noted(eu, /^closed tenants: 57\. .* a row of counters has changed since/)
+    await shop.noted(eu, /^closed tenants: 57\. .*a row of counters has changed since/)
     shop.cutOff('us', false)
     await shop.noted(us, /^closed tenants: 57\./)
     for (const choice of ['shop', '--outage us'])

@@ -35,10 +35,12 @@ export function isChosen(lost: WholeTransaction, { tenants, outage }: Choice): b
   }
   const isOfTenant = (keys: KeyRange): boolean => tenants.length === 0 || tenants.some((each) => overlap(each, keys))
   if (lost.lostWith !== undefined) return [...lost.keys, lost.lostWith].some(isOfTenant) && isOfOutage(lost.lostWith)
-  return lost.keys.some(isOfTenant) && lost.keys.some(isOfOutage)
+  return [...lost.keys, ...(lost.closes?.keys ?? [])].some(isOfTenant) && lost.keys.some(isOfOutage)
 }
 
-/** Whether no other tenant has, or may have, rows in it. */
-export const isOnlyOf = ({ keys }: WholeTransaction, { tenants }: Choice): boolean =>
-  tenants.length === 0 ||
-  keys.every(({ start, end }) => tenants.some((each) => each.start <= start && compareEnds(end, each.end) <= 0))
+/** Whether no other tenant has, or may have, rows in it, or whether it closes tenants, and none but these. */
+export function isOnlyOf({ keys, closes }: WholeTransaction, { tenants }: Choice): boolean {
+  const isNamed = ({ start, end }: KeyRange): boolean =>
+    tenants.some((each) => each.start <= start && compareEnds(end, each.end) <= 0)
+  return tenants.length === 0 || keys.every(isNamed) || closes?.keys.every(isNamed) === true
+}

@@ -6,7 +6,7 @@ import type { NodeId } from '@meridian/topology'
 import { confirm } from '../../input/confirm.ts'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
 import { owedLines } from './print.ts'
-import { wholeJson, wholeLines } from './print-whole.ts'
+import { namesText, wholeJson, wholeLines } from './print-whole.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { addressOf } from './view.ts'
 import { isOnlyOf } from './choice.ts'
@@ -59,7 +59,11 @@ export async function dropLost(
       failed.set(node, error.message)
     }
   }
-  const dropped = own.filter(({ keepers }) => !keepers.some(({ node }) => failed.has(node)))
+  const isKept = ({ keepers }: WholeTransaction): boolean => keepers.some(({ node }) => failed.has(node))
+  const dropped = own.filter((each) => !isKept(each))
+  const closedBy = (some: readonly WholeTransaction[]): Set<string | null> =>
+    new Set(some.flatMap(({ closes }) => closes?.tenants ?? []))
+  const opened = [...closedBy(dropped).difference(closedBy([...shared, ...own.filter(isKept)]))]
   terminal.show(
     () => ({
       keyspace,
@@ -74,6 +78,7 @@ export async function dropLost(
     () => [
       ...(dryRun && own.length > 0 ? wholeLines(own, terminal.layout) : []),
       `${amount(dropped)} ${dryRun ? 'would be deleted' : 'deleted'}${keptRows}`,
+      ...(opened.length > 0 ? [`closed tenants that ${dryRun ? 'would open' : 'open'}: ${namesText(opened)}`] : []),
     ],
   )
   const left = [

@@ -14,11 +14,22 @@ export interface OwnedTransaction extends WholeTransaction {
 }
 
 export function wholeJson(lost: OwnedTransaction) {
-  const { region, node, tenants, owners, unlisted = null } = lost
-  return { ...transactionJson(lost), region, node, tenants, owners, unlisted }
+  const { region, node, tenants, owners, unlisted = null, closes } = lost
+  return {
+    ...transactionJson(lost),
+    region,
+    node,
+    tenants,
+    owners,
+    unlisted,
+    ...(closes && { closes: closes.tenants }),
+  }
 }
 
-function tenantsText({ tenants }: WholeTransaction): string {
+const tenantsText = ({ tenants, closes }: WholeTransaction): string =>
+  namesText(tenants) + (closes ? `; closes ${namesText(closes.tenants)}` : '')
+
+export function namesText(tenants: WholeTransaction['tenants']): string {
   const names = tenants.map((each) => (each === null ? '(not known)' : formatTenant(each) || '(global rows)'))
   const more = names.length > TENANTS_SHOWN ? ` and ${names.length - TENANTS_SHOWN} more` : ''
   return names.slice(0, TENANTS_SHOWN).join(', ') + more

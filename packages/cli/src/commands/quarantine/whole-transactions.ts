@@ -34,6 +34,8 @@ export interface WholeTransaction extends LostTransaction {
   readonly keys: readonly LostKeys[]
   /** For the global rows of a transaction outside the home: the keys of its tenant, whose takeover has lost them. */
   readonly lostWith?: LostKeys
+  /** The tenants that stay closed until it is repeated or dropped, if there are any. Null stands for all. */
+  readonly closes?: { readonly tenants: readonly (string | null)[]; readonly keys: readonly KeyRange[] }
   /** Why transactions are missing from the list. Present only in such an entry. */
   readonly unlisted: string | undefined
   readonly lsn: number | undefined
@@ -43,6 +45,7 @@ export interface WholeTransaction extends LostTransaction {
 interface Document {
   readonly changes?: readonly { readonly tenant: string | null; readonly newTenant?: string }[]
   readonly ofTenant?: string
+  readonly closes?: readonly (string | null)[]
   /** Set by a standby: the database that has committed the transaction, and has lost it in a promotion. */
   readonly source?: string
   /** Identifies the global rows of a mixed transaction, which the database of its tenant may list as well as the standbys. */
@@ -105,6 +108,7 @@ function wholeOf(parts: readonly Part[], type: KeyType): WholeTransaction[] {
     ...Part[],
   ][]
   const distinct = withoutRepeats(ofNodes)
+  const closed = [...new Set(parts.flatMap((part) => part.document.closes ?? []))]
   return [
     {
       ...(distinct.length === 1 ? transaction : { ...transaction, ...joined(distinct) }),
@@ -118,6 +122,7 @@ function wholeOf(parts: readonly Part[], type: KeyType): WholeTransaction[] {
       tenants: [...new Set(parts.flatMap(tenantsOf))],
       keys: parts.flatMap((part) => keysOf(part, type)),
       ...(document.ofTenant !== undefined && { lostWith: { ...spanOf(type, document.ofTenant), ...termOf(first) } }),
+      ...(closed.length > 0 && { closes: { tenants: closed, keys: closed.map((each) => spanOf(type, each)) } }),
       unlisted: transaction.id === UNLISTED ? (document.unlisted ?? 'Transactions may be missing.') : undefined,
       lsn: document.lsn,
     },

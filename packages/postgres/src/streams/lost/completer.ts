@@ -1,8 +1,8 @@
-import { counted, formatTenant, getOrInsert, keyOfHex, messageOf } from '@meridian/topology'
+import { counted, formatTenant, getOrInsert, messageOf } from '@meridian/topology'
 import pg from 'pg'
 import { rows, transaction, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { homeTenant, keySql, tenantAtOrAbove } from '../../db/keys.ts'
+import { homeTenant, keySql } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { MixedParts } from '../../mixed/coordinator.ts'
@@ -10,13 +10,13 @@ import { awaitReadersAt } from '../../mixed/home-calls.ts'
 import type { Watch } from '../../pulse/watch.ts'
 import { isSame } from '../../setup/catalog.ts'
 import { durably } from '../../stored/durably.ts'
-import { closureOf, MIXED_HOLD, STREAMLESS_CLOSURES } from '../../stored/mixed/hold-sql.ts'
+import { closureOf, STREAMLESS_CLOSURES } from '../../stored/mixed/hold-sql.ts'
 import { READERS_WAIT_MS } from '../../stored/sql/readers-sql.ts'
 import { findHome } from '../home/home-copy.ts'
 import { tableFacts } from './changes.ts'
 import type { Change, Row, TableFacts } from './changes.ts'
 import { OUTPUT } from './decode.ts'
-import { listingOf } from './halves.ts'
+import { heldTenants, listingOf } from './halves.ts'
 import { hasRowSql } from './script.ts'
 
 // Opens the tenants that `halves.ts` has closed, by making their transactions whole. The tenant's half has committed, and the
@@ -28,6 +28,7 @@ const AGAIN_MS = 5_000
 /** Tenants that open sooner are not reported. */
 const REPORT_AFTER_MS = 5_000
 const NAMES_MAX = 8
+const REASONS_MAX = 4
 const AT_PEER = { statementTimeoutMs: 2 * READERS_WAIT_MS }
 
 const HALVES = `select n, closes from meridian.lost where closes <> '{}' order by n`
@@ -160,19 +161,18 @@ export class Completer {
     const { session, clock } = this.#parts
     const { keyspace, keyType } = session.state
     const waits = [...this.#waits.values()]
-    const told =
-      waits.find(({ againAtMs }) => againAtMs !== undefined) ??
-      waits.find(({ sinceMs }) => clock.nowMs() - sinceMs > REPORT_AFTER_MS)
-    if (told === undefined) return []
-    const names = [...new Set(halves.flatMap(({ closes }) => closes))].map((key) =>
-      key === MIXED_HOLD.all ? 'all' : formatTenant(tenantAtOrAbove(keyType, keyOfHex(key.slice(1))) ?? ''),
+    if (!waits.some(({ againAtMs, sinceMs }) => againAtMs !== undefined || clock.nowMs() - sinceMs > REPORT_AFTER_MS))
+      return []
+    const reasons = [...new Set(waits.flatMap(({ why }) => why ?? []))].slice(0, REASONS_MAX)
+    const names = heldTenants(keyType, [...new Set(halves.flatMap(({ closes }) => closes))]).map((tenant) =>
+      tenant === null ? 'all' : formatTenant(tenant),
     )
     const shown =
       names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '')
     return [
       `closed tenants: ${shown}. A takeover has lost the global rows of ${counted(halves.length, 'transaction')} on which they ` +
-        `depend, and the agent cannot repeat one: ${told.why}. Review the script of \`meridian quarantine list ${keyspace} --sql\`, ` +
-        `and run it at the home, or repair the tenants. Then run \`meridian quarantine drop ${keyspace}\``,
+        `depend. The agent can repeat none (${reasons.join('; ')}). Review them with \`meridian quarantine list ${keyspace} --sql\`. ` +
+        `Run each at the home as the agent's role, or repair its tenants. Then run \`meridian quarantine drop ${keyspace}\``,
     ]
   }
 }

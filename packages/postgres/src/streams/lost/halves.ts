@@ -1,10 +1,11 @@
-import { getOrInsert, keyBytes, rangeContains } from '@meridian/topology'
+import { getOrInsert, keyBytes, keyOfHex, rangeContains } from '@meridian/topology'
 import type { Key, KeyRange } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { keyOfTenant } from '../../db/keys.ts'
+import { keyOfTenant, tenantAtOrAbove } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteName } from '../../db/quoting.ts'
+import { MIXED_HOLD } from '../../stored/mixed/hold-sql.ts'
 
 // Closes the tenants of which a takeover of the global rows has left half a transaction.
 //
@@ -26,6 +27,10 @@ export interface Rest {
 
 /** A key in the form that holds have. */
 export const heldKey = (key: Key): string => `x${Buffer.from(keyBytes(key)).toString('hex')}`
+
+/** The tenants with these keys of a hold. Null stands for all. */
+export const heldTenants = (type: KeyType, keys: readonly string[]): (string | null)[] =>
+  keys.map((key) => (key === MIXED_HOLD.all ? null : (tenantAtOrAbove(type, keyOfHex(key.slice(1))) ?? null)))
 
 /** SQL for the receipt by which the origin of a request remembers that it has listed the request as a half. */
 export const listingOf = (request: string): string => `md5('listed ' || ${request})::uuid`

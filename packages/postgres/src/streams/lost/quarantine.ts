@@ -4,10 +4,12 @@ import type { ShardId } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { durably } from '../../stored/durably.ts'
+import { readInstallation } from '../../stored/installation.ts'
 import { isKept } from '../../stored/state-queries.ts'
 import { changeCopies, voided } from '../steps/copies.ts'
 import { tableFacts } from './changes.ts'
 import { keepLostCounts } from './count-lost.ts'
+import { heldTenants } from './halves.ts'
 import { UNLISTED } from './list-lost.ts'
 import { readChunk } from './read-chunk.ts'
 import { currentScript } from './script.ts'
@@ -38,6 +40,7 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
     committed_ms: number
     document: string | null
     statements: string | null
+    closes: string[] | null
     more: boolean
   }
   const found = await rows<Row>(
@@ -49,12 +52,17 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
        select *, sum(bytes) over w - bytes as before, row_number() over w as place, lead(n) over w is not null as more
        from sized window w as (order by n)
      )
-     select n, generation, superseded_by, id, committed_ms, more,
+     select n, generation, superseded_by, id, committed_ms, closes, more,
        case when bytes <= $4 then document end as document, case when bytes <= $4 then statements end as statements
      from summed where before < $4 and place <= $3 order by n`,
     [shard, after, limit, PAGE_BYTES_MAX],
   )
   const tables = [...(await tableFacts(db)).values()]
+  const { keyType } = await readInstallation(db)
+  const withClosed = (document: string | null, closes: string[] | null): string | null =>
+    document && closes?.length
+      ? JSON.stringify({ ...(JSON.parse(document) as object), closes: heldTenants(keyType, closes) })
+      : document
   const entries = found.map(({ n, id, generation, document, statements, ...row }) => ({
     entry: { index: BigInt(n), token: { generation: BigInt(generation), epoch: 0n }, session: '', items: [] },
     committed: true,
@@ -66,7 +74,8 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
       ...(document === null && { chunked: true }),
       // Clients before 0.7.0 read no chunks, and show this placeholder.
       document:
-        document ?? JSON.stringify({ tooLarge: `Read it in the database: select * from meridian.lost where n = ${n}` }),
+        withClosed(document, row.closes) ??
+        JSON.stringify({ tooLarge: `Read it in the database: select * from meridian.lost where n = ${n}` }),
       sql: currentScript(document ?? '', statements ?? '', tables),
     },
   }))
