@@ -245,7 +245,7 @@ it.each(['read committed', 'repeatable read'])('shows no member without its user
 })
 
 describe('while a tenant is held', () => {
-  const REQUEST = '00000000-0000-4000-8000-000000000000'
+  const REQUEST = '11111111-0000-4000-8000-000000000000'
   const OWN = 'select from accounts where tenant = 57'
   const BY_KEY = `select from accounts where code = '${CODE[57]}'`
   const outcomes = async (held: number, statements: readonly string[]) => {

@@ -72,9 +72,8 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   const { destinations, server, upstream, client, longTexts } = session
   const { catalog } = destinations
   const known = destinations.copyAt(server.address)
-  // Rows do not matter if the database owns all tenants and has closed none, or will reject the statement because its
-  // transaction has failed.
-  const checksRows = (known?.ownsAll !== true || hasHolds(session)) && !isRejected(session, statement)
+  // Rows do not matter if the database has all tenants open, or will reject the statement because its transaction has failed.
+  const checksRows = !hasAllOpen(session) && !isRejected(session, statement)
   // Until the first move, most statements need no analysis.
   if (!checksRows && !mayUseRegionalState(session, statement)) return UNCHECKED
 
@@ -115,8 +114,9 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery, ownedSql }
 }
 
-const hasHolds = ({ destinations, server }: RoutedSession): boolean =>
-  destinations.holdsAt(server.address)?.isEmpty === false
+/** Whether the session's database owns all tenants, and none of them is closed. */
+const hasAllOpen = ({ destinations, server: { address } }: RoutedSession): boolean =>
+  destinations.copyAt(address)?.ownsAll === true && destinations.holdsAt(address)?.isEmpty !== false
 
 /** Returns the text that limits a statement with SKIP LOCKED to the rows of its database, if there is one. */
 function ownedSqlOf(

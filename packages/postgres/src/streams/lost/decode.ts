@@ -116,7 +116,7 @@ export async function* decodeLost<P extends Part>(
       for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
         place += 1
         const losing = partsOf(change, keyType, parts).filter((part) => isLost(part, lsn))
-        if (findsRest && losing.length === 0 && change.tenant !== null)
+        if (findsRest && losing.length === 0 && change.tenant !== null && parts.some((part) => isLost(part, lsn)))
           rest.keys.add(heldKey(keyOfTenant(keyType, change.tenant)))
         for (const part of losing) {
           changesOf(part).set(place, change)

@@ -14,7 +14,7 @@ import { MIXED_HOLD } from '../../stored/mixed/hold-sql.ts'
 // exists, but the memberships are gone.
 //
 // Such an entry of the quarantine, a half, has the keys of its tenants in `meridian.lost.closes`. The proxies of all regions hold
-// the statements on them (`stored/mixed/hold-sql.ts`) until the entry is gone. `completer.ts` deletes it once the home has its
+// the statements on them (`stored/mixed/hold-sql.ts`) until the entry is gone. `mixed/completer.ts` deletes it once the home has its
 // rows, and a person can drop it. An empty list marks lost global rows on which no tenant depends so far.
 
 /** What remains of a lost transaction. */
