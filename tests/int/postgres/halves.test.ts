@@ -1,4 +1,5 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { MixedHolds } from '../../../packages/postgres-proxy/src/mixed-holds.ts'
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { proxyOf, SCHEMA, startReading } from '../../support/postgres-reads.ts'
@@ -14,8 +15,15 @@ let regions, proxies
 const idsAt = async (site) => (await site.sql('select id::int from people order by 1')).map(({ id }) => id)
 /** The outcome of a statement in a new session of each region. */
 const outcomes = (sql: string): Promise<string[]> =>
-  Promise.all(proxies.map(async ({ connect }) => failure(await connect(), sql)))
+  Promise.all(
+    proxies.map(async ({ connect }) => {
+      const client = await connect()
+      return failure(client, sql).finally(() => client.end())
+    }),
+  )
 const readsOf = (tenant: number) => outcomes(`select from members where tenant = ${tenant}`)
+const list = (choice: string): Promise<string> =>
+  regions.until('the list is complete', () => regions.command(`quarantine list ${choice}`), ['FINDINGS'])
 const opens = (tenant: number) =>
   regions.until(`tenant ${tenant} is open`, async () => (await readsOf(tenant)).every((each) => each === 'none'))
 
@@ -28,21 +36,21 @@ beforeAll(async () => {
   await until('the global rows can be taken over', () =>
     regions.log.findLast((line) => line.includes('readers listed'))?.endsWith('["eu-pg"],"isTakeable":true}'),
   )
-  const limits = { holdMs: 5000, drainMs: 0 }
-  proxies = [
-    await proxyOf(stack, regions, 'us', 'halves', undefined, undefined, { limits }),
-    await proxyOf(stack, regions, 'eu', 'halves', undefined, undefined, { limits }),
-  ]
+  proxies = [await proxyOf(stack, regions, 'us', 'halves'), await proxyOf(stack, regions, 'eu', 'halves')]
+  // Each wait for a closed tenant ends at once, as if it had lasted too long.
+  stack.use(vi.spyOn(MixedHolds.prototype, 'awaitEnd').mockResolvedValue(false))
 
-  regions.cutOff('us', true)
+  // The lease must last until these have committed, so the global tier is cut off only afterwards.
+  regions.cutStreams('us', true)
   await us.sql(`begin; delete from people where id = 1; commit;
     begin; insert into people values (10); update people set name = 'Ada' where id = 10; insert into members values (2, 10); commit;
     begin; insert into people values (11); commit; begin; insert into members values (3, 11); commit;
     begin; insert into people values (12, 'taken'); insert into members values (4, 12); commit;
     begin; update people set name = 'Grace' where id = 2; insert into members values (5, 2); commit;
     begin; insert into people values (13); commit; begin; insert into members values (6, 2); commit;
-    begin; insert into people select generate_series(1000, 4000); commit; begin; insert into members values (7, 2500); commit;
+    begin; insert into people select generate_series(1000, 1300), null, repeat('x', 1000); commit; begin; insert into members values (7, 1150); commit;
     begin; insert into people values (14, 'retried'); commit`)
+  regions.cutOff('us', true)
   await regions.fenceOpen(eu, 0)
   await eu.sql(`insert into people values (20, 'taken'), (14, 'again'); insert into members values (57, 14);
     update people set name = 'Grace' where id = 2`)
@@ -57,9 +65,10 @@ afterAll(() => stack.disposeAsync())
 
 it('repeats the lost inserts on which a tenant depends, and no others', async () => {
   for (const tenant of [2, 3, 6, 57]) await opens(tenant)
-  for (const site of regions.sites) expect(await idsAt(site)).toEqual([1, 2, 10, 11, 14, 20])
+  expect(await idsAt(regions.eu)).toEqual([1, 2, 10, 11, 14, 20])
+  await regions.until('us has them too', async () => (await idsAt(regions.us)).join() === '1,2,10,11,14,20')
   expect(await one(await proxies[1].connect(), 'select name from people where id = 10')).toBe('Ada')
-  const lost = JSON.parse(await regions.command('quarantine list shop --json')).transactions
+  const lost = JSON.parse(await list('shop --json')).transactions
   expect(lost.map(({ document: { changes } }) => changes.find(({ table }) => table === 'people'))).toMatchObject([
     { operation: 'delete' },
     { new: { id: '12' } },
@@ -87,7 +96,7 @@ it.each([
 
 it('opens a tenant when a person has run the script, has erased it, or has accepted the loss', async () => {
   const { eu, command } = regions
-  const scripts = (await command('quarantine list shop --sql')).split(/(?<=^COMMIT;)/m)
+  const scripts = (await list('shop --sql')).split(/(?<=^COMMIT;)/m)
   await eu.sql(scripts.find((script) => script.includes('DELETE')))
   await opens(1)
   expect(await idsAt(eu)).not.toContain(1)
@@ -95,7 +104,7 @@ it('opens a tenant when a person has run the script, has erased it, or has accep
   const urls = regions.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
   await regions.until('the erasure', () => command(`tenant erase shop/4 ${urls} --yes --reason test`), ['FINDINGS'])
   await opens(4)
-  expect(await command('quarantine list shop/5')).toMatch(/0; closes 5 +UPDATE/)
+  expect(await list('shop/5')).toMatch(/0; closes 5 +UPDATE/)
   expect(await command('quarantine drop shop/5 --yes')).toMatch(/^1 transaction .*\nclosed tenants that open: 5\n/)
   await opens(5)
   expect(await command('quarantine drop shop --yes')).toContain('closed tenants that open: 7')
