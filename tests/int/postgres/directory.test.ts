@@ -85,14 +85,6 @@ it('names the directory tables and their columns, before and after a restriction
   expect([forecast.directory, forecast.globalReferences]).toEqual([directory, null])
   const lines = directory.tables.map(({ table, columns }) => `  ${table}: ${columns.join(', ')}`)
   expect(forecast.warnings.join('\n')).toContain(['so these columns will stay in us:', ...lines].join('\n'))
-  const polymorphic = /may belong to restricted tenants, .*: stars.target_id$/m
-  expect(forecast.warnings).toContainEqual(expect.stringMatching(polymorphic))
-  const nullable = /once an UPDATE at the home gives it a NULL tenant or a global parent: carts, coupons, items$/m
-  expect(
-    await regions.command('tenant restrict shop/60 --to us --dry-run --json', [0, 6]).then(JSON.parse),
-  ).toMatchObject({
-    warnings: expect.arrayContaining([expect.stringMatching(nullable)]),
-  })
   await restrictTenants(regions, { us: 60, eu: 61 })
 
   expect(JSON.parse(await regions.command('residency report --restricted --json'))).toMatchObject({
@@ -101,9 +93,8 @@ it('names the directory tables and their columns, before and after a restriction
   })
   const text = await regions.command('residency report --restricted')
   expect(text).toMatch(/directory: seats of shop is also in eu, us, with the columns team, person/)
-  expect(text).toMatch(/All rows of these tables of shop are in us, eu: .*people, seats, stars/)
-  expect(text).toMatch(polymorphic)
-  expect(text).toMatch(nullable)
+  expect(text).toMatch(/: global tables without a foreign key .*\n .*\bpeople\b/)
+  expect(text).toMatch(/one that an UPDATE takes from a tenant, in shop\n +carts, coupons, items$/m)
   expect(text).toMatch(/2 ranges with a rule: 2 met except for directory tables, 0 violated/)
   expect(text).not.toMatch(/\bmet\b(?! except)/)
   expect(text).toMatch(/^Stored in regions that a rule forbids:\nallowed on .*any table, in shop\n +stars\n/)

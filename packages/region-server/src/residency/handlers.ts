@@ -22,7 +22,6 @@ import { exposuresOf } from './exposures.ts'
 import type { ExposureParts } from './exposures.ts'
 import { findCopies, spanOf } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
-import { globalNotes } from './global-notes.ts'
 import { findGlobalRows } from './global-references.ts'
 import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
@@ -63,10 +62,9 @@ export function reportHandlers(
         const found = await exposuresOf(server, home, signal).catch(() => undefined)
         return [home.keyspace, found?.filter(({ reason }) => reason !== '')] as const
       })
-      const [answers, globalRows, notes] = await Promise.all([
+      const [answers, globalRows] = await Promise.all([
         askRegions(server, ranges, signal),
         findGlobalRows(server, ranges, signal),
-        globalNotes(server, all, 'all', signal),
       ])
       unasked.push(...[...answers.values()].flatMap((answer) => answer.unasked))
       const exposures = new Map(await Promise.all(asked))
@@ -76,7 +74,7 @@ export function reportHandlers(
         ranges: judgeResidency(ranges, answers, unasked, globalRows, exposed),
         exposures: [...exposures.values()].flatMap((found) => found ?? []),
         unasked,
-        notRestricted: [...NOT_RESTRICTED, ...notes],
+        notRestricted: NOT_RESTRICTED,
         nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),
       }
     },

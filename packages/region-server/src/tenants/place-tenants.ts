@@ -35,7 +35,6 @@ import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
 import { obstacleToRules } from '../residency/exposures.ts'
 import type { ExposureParts } from '../residency/exposures.ts'
-import { globalNotes } from '../residency/global-notes.ts'
 import { previewGlobalRows } from '../residency/global-references.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { brokenBy, refusalOf } from '../statements/broken-statements.ts'
@@ -217,12 +216,11 @@ async function preview(
   const leaving = previewGlobalRows(server, restricted, signal)
   const directory = leaving.then((found) => found.directory?.tables.map(({ table }) => table) ?? [])
   // `canCommitMixed` is no part of the response. Only `brokenBy` needs it, and gets it through `breakage`.
-  const [empty, { canCommitMixed: _, ...mixed }, broken, globalRows, notes, costs] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, broken, globalRows, costs] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
     brokenBy(server, keyspace, checked.outcome, breakage, directory, signal),
     leaving,
-    globalNotes(server, restricted, 'suspect', signal),
     validateOnly ? claimCosts(server, server.ownership.lookupLocal(keyspace, EMPTY_KEY), checked.outcome, signal) : [],
     directory,
   ])
@@ -235,7 +233,6 @@ async function preview(
     ...mixed.warnings,
     ...changes.warnings,
     ...globalRows.warnings,
-    ...notes,
     ...crossings,
     ...costs,
     ...caveats,

@@ -123,7 +123,9 @@ export class TourLab {
    */
   async leaks(home: Region, key: string, secret: string): Promise<string[]> {
     const report = await this.command(['residency', 'report'], 'any')
-    const polymorphic = /can name a row of any table:.*/.exec(report)?.[0] ?? ''
+    const polymorphic = [...report.matchAll(/can name a row of any table.*\n(.*)/g)].flatMap(([, names = '']) =>
+      names.split(/[ ,]+/),
+    )
     const leaks: string[] = []
     for (const region of REGIONS.filter((each) => each !== home)) {
       const all = await this.#query<{ schema: string; name: string; columns: string[] }>(
@@ -143,7 +145,7 @@ export class TourLab {
         ),
       ].map(([name, rows]) => `select ${quoteText(name)} as name where exists (${rows})`)
       for (const { name } of await this.#query<{ name: string }>(region, searches.join(' union ')))
-        if (!report.includes(`directory: ${name} of `) && !polymorphic.includes(` ${name}.`))
+        if (!report.includes(`directory: ${name} of `) && !polymorphic.includes(name))
           leaks.push(`${name} in ${region}`)
     }
     return leaks
