@@ -2,6 +2,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { appendFile, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { outputOf } from '@meridian/chaos/drills'
+import { loadProcessConfig } from '@meridian/deploy'
 import { findPostgres } from '@meridian/postgres'
 import { afterAll, beforeAll, describe, expect, inject, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
@@ -13,6 +14,7 @@ import { KINDS, startPostgresCluster } from '../../support/postgres-cluster.ts'
 import type { ClusterSite, PostgresCluster } from '../../support/postgres-cluster.ts'
 import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
 import { MAIN } from '../../support/program.ts'
+import { secureGet } from '../../support/secure-get.ts'
 
 const IS_WHOLE = inject('isLong')
 vi.setConfig({ testTimeout: 1_000_000, hookTimeout: 600_000 })
@@ -137,6 +139,30 @@ it('a proxy takes a session along, reads new users, tells its figures, and stops
   await cluster.start(source.processes.proxy)
   expect(await ended).toMatchObject({ code: '57P01' })
   expect(source.log('proxy')).toMatch(/login refused.*"stopped"/s)
+})
+
+it('a proxy names tenants in its metrics only to a certificate with a role', async () => {
+  const [site] = await cluster.settled()
+  const certs = join(cluster.world.dataDir, 'certs')
+  await cluster.command(`certs issue --client nobody --dir ${certs}`)
+  const { proxies } = await loadProcessConfig(site.configFile)
+  const { text } = await secureGet(`https://${proxies[0].metrics}/metrics`, join(certs, 'issued/clients/nobody'))
+  expect(text).toContain('meridian_postgres_proxy_sessions')
+  expect(text).not.toContain('tenant_lost_seconds')
+  expect(await site.get('proxy', '/metrics')).toContain('tenant_lost_seconds')
+})
+
+it('no proxy accepts the old password once ALTER ROLE has returned', async () => {
+  const [home, other] = await cluster.settled()
+  const login = (site, password) => site.connectApp(1, { user: 'rotated', password })
+  await home.sql(`create role rotated login password '0' in role app`)
+  const client = await cluster.until('the login', () => login(home, '0'))
+  for (const [old, next] of ['01', '12', '23']) {
+    await (await cluster.until('the other region admits it', () => login(other, old))).end()
+    await client.query(`alter role rotated password '${next}'`)
+    for (const site of [other, home]) await expect(login(site, old)).rejects.toMatchObject({ code: '28P01' })
+  }
+  await client.end()
 })
 
 it('agents and proxies tell their health and their metrics', async () => {

@@ -1,4 +1,4 @@
-import { regionLeaseKey } from '@meridian/topology'
+import { drainKey, regionLeaseKey } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { AP, call, openOperationRig, sightOf, US } from '../../test/operation-rig.ts'
 import { takeoverHandlers } from './handlers.ts'
@@ -48,6 +48,19 @@ it('an operator can fail over a region, and can see the plan first', async () =>
   await handlers.undrainRegion({ region: 'us' }, call)
   const lease = await opened.store.get(regionLeaseKey(US), { signal: call.signal })
   expect(Buffer.from(lease?.value ?? []).toString()).toContain('"status":"live"')
+})
+
+it('a late retry of a drain does not drain a region that has returned', async () => {
+  await using opened = await openOperationRig()
+  const { drainRegion, undrainRegion } = takeoverHandlers(opened.parts)
+  const isDrainedBy = async (operation) => {
+    await drainRegion({ region: 'us', operation }, call)
+    return (await opened.store.get(drainKey(US), { signal: call.signal })) !== undefined
+  }
+  expect(await isDrainedBy('first')).toBe(true)
+  await undrainRegion({ region: 'us' }, call)
+  expect(await isDrainedBy('first')).toBe(false)
+  expect(await isDrainedBy('second')).toBe(true)
 })
 
 it('a region that another region still hears is never powered off, and is failed over only on demand', async () => {

@@ -63,6 +63,7 @@ export function holdCommit(session: SessionContext): void {
   const isAtBoundary = !exchange.isIdle
   if (session.transaction.isCommitHandled || (isAtBoundary && !hasEndedAtBoundary(session))) return
   let waits = waitsOf(session)
+  // By then, no proxy admits a client by an answer of the home from before this commit.
   if (session.transaction.changesLogin)
     waits = [...(waits ?? []), () => systemClock.sleep(LOGINS_AGE_MS, session.ended.signal)]
   const releaseLocks = session.locks.held.commitWait()

@@ -120,6 +120,18 @@ it.each<[string, (folder: string) => Promise<unknown>, number, string[]]>([
   expect(exit).toBe(code)
 })
 
+it('a whole chain that lacks records of its store is not verified', async () => {
+  const folder = await newFolder()
+  const record = JSON.stringify({ stamp: '1', changes: [] })
+  await writeFile(
+    join(folder, OWN),
+    `${chainLine(EMPTY_CHAIN, { incarnation: '1', revision: '7', gap: true, record })}\n`,
+  )
+  const { exit, stdout } = await recordedRun(['--json', 'audit', 'verify', folder])
+  expect(JSON.parse(stdout)).toMatchObject({ ...CLEAN, gaps: [{ store: 'us' }] })
+  expect(exit).toBe(6)
+})
+
 it('an export fails if its place refuses a file, or accepts it and does not have it', async () => {
   const [place, read] = [exportFolder(await newFolder()), await check([])]
   const refusing = { ...place, put: () => Promise.reject(new Error('no space')) }
