@@ -145,7 +145,8 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
         const extract = (reported: Reported) => barriersOf(reported, id, requested)
         return { barriers: await longPoll(run, extract, (seen) => seen.length >= shardIds.length, waitMs, signal) }
       }),
-    listQuarantine: (request) => answer(({ session }) => session.forSteps.use((db) => listQuarantine(db, request))),
+    listQuarantine: (request) =>
+      answer(({ session }) => session.forSteps.use((db) => listQuarantine(db, session.state.keyType, request))),
     dropQuarantine: ({ shardId }) =>
       answer(async ({ session, reconciler }) => {
         const shard = parseShardId(shardId)

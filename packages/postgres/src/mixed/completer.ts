@@ -19,8 +19,8 @@ import { hasRowSql } from '../streams/lost/script.ts'
 import type { MixedParts } from './coordinator.ts'
 import { awaitReadersAt } from './home-calls.ts'
 
-// Opens the tenants that `streams/lost/halves.ts` has closed, by making their transactions whole. The tenant's half has committed, and the
-// client was told that the outcome is unknown. So the global half may still follow, if it overwrites nothing.
+// Opens the tenants that `streams/lost/halves.ts` has closed, by making their transactions whole. The tenant's half has committed,
+// and the client was told that the outcome is unknown. So the global half may still follow, if it overwrites nothing.
 
 const PAUSE_MS = 500
 /** How long a half is left alone after the home's rows have ruled it out. A person may change them. */

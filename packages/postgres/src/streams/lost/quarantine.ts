@@ -3,8 +3,8 @@ import { parseShardId } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import type { KeyType } from '../../db/keys.ts'
 import { durably } from '../../stored/durably.ts'
-import { readInstallation } from '../../stored/installation.ts'
 import { isKept } from '../../stored/state-queries.ts'
 import { changeCopies, voided } from '../steps/copies.ts'
 import { tableFacts } from './changes.ts'
@@ -30,7 +30,11 @@ export async function countLost(db: Database): Promise<Map<ShardId, number>> {
   return new Map(counts.map(({ shard, count }) => [shard, count]))
 }
 
-export async function listQuarantine(db: Database, request: ListQuarantineRequest): Promise<ListQuarantineResponse> {
+export async function listQuarantine(
+  db: Database,
+  keyType: KeyType,
+  request: ListQuarantineRequest,
+): Promise<ListQuarantineResponse> {
   const shard = parseShardId(request.shardId)
   if (request.chunkOf !== undefined)
     return { entries: [], more: false, chunk: await readChunk(db, shard, request.chunkOf, request.chunkOffset ?? 0n) }
@@ -58,7 +62,6 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
     [shard, after, limit, PAGE_BYTES_MAX],
   )
   const tables = [...(await tableFacts(db)).values()]
-  const { keyType } = await readInstallation(db)
   const withClosed = (document: string | null, closes: string[] | null): string | null =>
     document && closes?.length
       ? JSON.stringify({ ...(JSON.parse(document) as object), closes: heldTenants(keyType, closes) })

@@ -210,7 +210,12 @@ it('is made again for an entry that release 0.4.0 stored', async () => {
       `DELETE FROM "public"."audit" WHERE "tenant" = '1' AND "what" = 'a';`,
     ],
   )
-  const { entries } = await listQuarantine(db, { shardId: SHARD.id, limit: 0, afterIndex: 0n, afterToken: undefined })
+  const { entries } = await listQuarantine(db, 'bigint', {
+    shardId: SHARD.id,
+    limit: 0,
+    afterIndex: 0n,
+    afterToken: undefined,
+  })
   await run(operator, entries[0]?.transaction?.sql ?? '')
   expect(await rows(app, 'table audit')).toHaveLength(2)
   const chunk = await readChunk(db, SHARD.id, entries[0]?.entry?.index ?? 0n, 0n)
