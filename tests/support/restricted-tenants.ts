@@ -14,3 +14,14 @@ export async function restrictTenants(regions: PostgresRegions, tenants: { us: n
   )
   await regions.settled(0)
 }
+
+/** The output of `residency report`, once every place has answered. One that is late leaves its ranges unknown. */
+export const knownReport = (regions: PostgresRegions, flags: string, exits: number[]): Promise<string> =>
+  regions.until(
+    'every place answers the residency report',
+    async () => {
+      const report = await regions.command(`residency report ${flags}`.trim(), exits)
+      return /"unknown": 0,|, 0 unknown$/m.test(report) && !/^not (asked|counted):|"unknown": "[^"]/m.test(report) && report
+    },
+    ['FINDINGS'],
+  )

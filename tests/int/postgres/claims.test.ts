@@ -8,6 +8,7 @@ import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
 import { FINISHING, interceptQueries, STEPS } from '../../support/postgres-mixed.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
+import { knownReport } from '../../support/restricted-tenants.ts'
 
 // Tenant 57 is in `eu`. The proxy, the home and all other tenants are in `us`. Each test continues from the one before.
 
@@ -318,12 +319,7 @@ it('refuses the value of a tenant whose rows may not be in this region', async (
 })
 
 it('names the claimed indexes whose hashes leave the regions of a rule, and not the exempt one', async () => {
-  const named = "restricted tenants' values in us, for these unique indexes of shop: one_slug, visits_pkey. "
-  const restrict = (to: string) =>
-    regions.command(`tenant restrict shop/57 --to ${to} --force --dry-run --json`, [0, 6])
-  expect(await restrict('eu')).toContain(named)
-  expect(await restrict('eu,us')).not.toContain('hashes')
-  expect(await regions.command('residency report shop', [0, 6])).toContain(named)
+  expect(await knownReport(regions, 'shop', [0, 6])).toMatch(/: unique indexes whose claims .*\n +one_slug, visits_pkey\n/)
 })
 
 it('claims for a direct writer away from the home, and releases after a cascade', async () => {

@@ -8,7 +8,7 @@ import { entriesWith } from '../../../packages/postgres/src/tenant-data/quaranti
 import { countDirectoryRows } from '../../../packages/postgres/src/tenant-data/tenant-rows.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
-import { restrictTenants } from '../../support/restricted-tenants.ts'
+import { knownReport, restrictTenants } from '../../support/restricted-tenants.ts'
 import { run } from '../../support/run-command.ts'
 
 // `us` is the home. Tenant 60 is restricted to it, and tenant 61 to `eu`. Each test continues from the one before.
@@ -87,11 +87,11 @@ it('names the directory tables and their columns, before and after a restriction
   expect(forecast.warnings.join('\n')).toContain(['so these columns will stay in us:', ...lines].join('\n'))
   await restrictTenants(regions, { us: 60, eu: 61 })
 
-  expect(JSON.parse(await regions.command('residency report --restricted --json'))).toMatchObject({
+  expect(JSON.parse(await knownReport(regions, '--restricted --json', [0]))).toMatchObject({
     metExceptDirectory: 2,
     ranges: [{ directory: { ...directory, regions: ['eu'] } }, { state: 'met', directory }],
   })
-  const text = await regions.command('residency report --restricted')
+  const text = await knownReport(regions, '--restricted', [0])
   expect(text).toMatch(/directory: seats of shop is also in eu, us, with the columns team, person/)
   expect(text).toMatch(/: global tables without a foreign key .*\n .*\bpeople\b/)
   expect(text).toMatch(/one that an UPDATE takes from a tenant, in shop\n +carts, coupons, items$/m)
@@ -100,7 +100,7 @@ it('names the directory tables and their columns, before and after a restriction
   expect(text).toMatch(/^Stored in regions that a rule forbids:\nallowed on .*any table, in shop\n +stars\n/)
 
   await regions.command('residency allow shop stars --withdraw')
-  const unconfirmed = await regions.command('residency report --restricted', [6])
+  const unconfirmed = await knownReport(regions, '--restricted', [6])
   expect(unconfirmed).toContain('meridian residency allow shop stars\n')
   expect(unconfirmed).toContain('0 met, 2 unconfirmed')
   for (const line of ['tenant restrict shop/62 --to us --force', 'residency set shop/63 --regions us,eu'])

@@ -5,7 +5,7 @@ import { TenantDataServiceDefinition } from '@meridian/protocol'
 import { tempDir } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { repeatErasures } from '../../../packages/cli/src/commands/tenant/repeat-erasures.ts'
-import { restrictTenants } from '../../support/restricted-tenants.ts'
+import { knownReport, restrictTenants } from '../../support/restricted-tenants.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -227,11 +227,11 @@ it('counts the global rows that refer to a tenant, before and after its restrict
   await restrictTenants(regions, { us: 60, eu: 61 })
 
   const report = async () => JSON.parse(await command('residency report --restricted --json', [0, 6])).ranges
-  expect(await report()).toMatchObject([
+  expect(JSON.parse(await knownReport(regions, '--restricted --json', [6])).ranges).toMatchObject([
     { state: 'met', globalReferences: null },
     { state: 'violated', globalReferences: references },
   ])
-  expect(await command('residency report', [6])).toMatch(/forbidden: 1 global row of favourites .* in us/)
+  expect(await knownReport(regions, '', [6])).toMatch(/forbidden: 1 global row of favourites .* in us/)
   const rows = await rowsOf(61, regions.eu)
   expect(await tenant('erase shop/61 --yes', [6])).toMatch(/2 global rows of addresses.*is NOT erased/s)
   const erased = JSON.parse(await tenant('erase shop/61 --dry-run --json', [6]))
