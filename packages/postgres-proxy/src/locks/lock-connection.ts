@@ -15,6 +15,7 @@ import { timeoutsOf } from '../session/own-queries.ts'
 import type { PermitOptions } from '../session/permit.ts'
 import { CLIENT, errorOf, message, SERVER } from '../wire/messages.ts'
 import type { Outcome } from './journal.ts'
+import { asSelected } from './lock-messages.ts'
 import type { LockSettings } from './lock-settings.ts'
 
 /** How long a connection without locks stays open, ms. Keeping it saves the six round trips of a login. */
@@ -37,9 +38,10 @@ const SET = 'select pg_catalog.set_config($1, $2, false)'
 /** Returns whether the connection has any advisory lock, and the home's present LSN as a number. */
 const STATE = `select exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()),
   pg_catalog.pg_current_wal_insert_lsn() - '0/0'`
+const NOT_FOR_CLIENT = new Set([SERVER.parameter, SERVER.parseComplete, SERVER.bindComplete, SERVER.closeComplete])
 const NEVER = new AbortController().signal
 
-/** A lock statement as the lock connection gets it: a Query, or the messages from Parse to Sync. */
+/** A lock statement as the lock connection gets it: the messages from Parse to Sync. */
 export interface LockRequest extends LockStatement {
   readonly messages: Buffer
   readonly settings: LockSettings
@@ -174,7 +176,7 @@ export class LockConnection {
       // ask again.
       if (error === undefined) this.#noteState(lastRow(state))
       else this.#noteState(await this.#query(savepoint === undefined ? STATE : `rollback to ${savepoint}; ${STATE}`))
-      return error === undefined ? Buffer.concat(responses) : errorOf(error)
+      return error === undefined ? asSelected(responses) : errorOf(error)
     })
     return { outcome, savepoint }
   }
@@ -287,8 +289,7 @@ export class LockConnection {
       const whole = await this.#server.peer.next(MESSAGE_BYTES_MAX, this.#closed.signal)
       const [type] = whole
       if (type === SERVER.ready) return responses
-      if (type !== SERVER.parameter && type !== SERVER.parseComplete && type !== SERVER.bindComplete)
-        responses.push(whole)
+      if (!NOT_FOR_CLIENT.has(type ?? 0)) responses.push(whole)
     }
   }
 

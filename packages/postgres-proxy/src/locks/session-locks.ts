@@ -25,18 +25,19 @@ import { refusal } from '@meridian/postgres/routing'
 import type { LockStatement } from '@meridian/postgres/statements'
 import { AGAIN, INCOMPLETE, RUN } from '../routing/admission.ts'
 import type { Admission } from '../routing/admission.ts'
-import { OWN_STATEMENT, parseStatement, SYNC } from '../server-connection.ts'
+import { OWN_STATEMENT } from '../server-connection.ts'
 import type { SessionContext } from '../session/context.ts'
 import { SHORT_BYTES_MAX, STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
 import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
-import { portalName, splitBind } from '../wire/bind.ts'
+import { portalName } from '../wire/bind.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, errorOf, errorResponse, Fields, message, SERVER } from '../wire/messages.ts'
+import { CLIENT, errorOf, errorResponse, message, SERVER } from '../wire/messages.ts'
 import { refusalError, SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { DEADLOCK } from './deadlocks.ts'
 import { HeldLocks } from './held-locks.ts'
 import type { LockRequest } from './lock-connection.ts'
+import { bindLock, executeLock } from './lock-messages.ts'
 import { readLockSettings } from './lock-settings.ts'
 import type { LockSettings } from './lock-settings.ts'
 import { lockStatementOf } from './lock-statement.ts'
@@ -197,10 +198,9 @@ export class SessionLocks {
     const { settings } = current
     const whole = this.#session.client.reader.whole(STATEMENT_BYTES_MAX)
     if (whole === undefined) return INCOMPLETE
-    if (whole[0] === CLIENT.query) return this.#execute({ ...lock, settings, messages: Buffer.from(whole) })
-    // The lock connection lacks the client's prepared statement, so it gets the text and the parameters under empty names.
-    const bind = message(CLIENT.bind, '', '', splitBind(new Fields(whole)).values)
-    current.action = { request: { ...lock, settings, messages: Buffer.concat([parseStatement('', sql, types), bind]) } }
+    if (whole[0] === CLIENT.query)
+      return this.#execute({ ...lock, settings, messages: executeLock(bindLock(sql, [], undefined), 0) })
+    current.action = { request: { ...lock, settings, messages: bindLock(sql, types, whole) } }
     return RUN
   }
 
@@ -226,9 +226,7 @@ export class SessionLocks {
     const whole = session.client.reader.whole(SHORT_BYTES_MAX)
     if (whole === undefined) return INCOMPLETE
     // The last four bytes of an Execute are its row limit.
-    const rowsMax = whole.subarray(-4)
-    const messages = Buffer.concat([request.messages, message(CLIENT.execute, '', rowsMax), SYNC])
-    return this.#execute({ ...request, messages })
+    return this.#execute({ ...request, messages: executeLock(request.messages, whole.readInt32BE(whole.length - 4)) })
   }
 
   /**

@@ -46,9 +46,7 @@ export interface Admitted {
   readonly checksRows?: boolean
   /** The name of the portal, if the statement is a Bind. */
   readonly portal?: string | undefined
-  /**
-   * The Query to send in place of the client's COPY FROM. It fails before it stores a row of a tenant that is owned elsewhere.
-   */
+  /** The Query to send in place of the client's COPY FROM. It stores no row of a tenant that is owned elsewhere. */
   readonly guardedQuery?: Buffer | undefined
   /** The text to run in place of the client's, so that SKIP LOCKED also skips the rows of other owners. */
   readonly ownedSql?: string | undefined
@@ -106,13 +104,17 @@ export function admit(router: RouterView, statement: Statement, waiting: () => P
   }
   const portal = client.reader.type === CLIENT.bind ? currentPortal(session) : undefined
   const guardedQuery = checksRows ? prepareForOtherTenants(router, subject, facts, outcome) : undefined
-  const admission = carryOut(router, pending, subject, facts, outcome)
+  const admission = isEarly(session, guardedQuery) ? AGAIN : carryOut(router, pending, subject, facts, outcome)
   // A statement that only takes advisory locks, and does not run in this database, must not tie the transaction to it.
   const seen =
     facts.statement.lock !== undefined && isNotRunHere(outcome) ? catalog.analyze(HARMLESS, server) : analyzed
   const ownedSql = outcome.takesOwnedRows === true ? subject.ownedSql : undefined
   return { admission, route: outcome, analyzed: seen, checksRows, portal, guardedQuery, ownedSql }
 }
+
+/** The responses of a guarded COPY are rewritten, so no earlier ones may be outstanding. */
+const isEarly = ({ exchange }: RoutedSession, guardedQuery: Buffer | undefined): boolean =>
+  guardedQuery !== undefined && !exchange.isAnswered
 
 /** Whether the session's database owns all tenants, and none of them is closed. */
 const hasAllOpen = ({ destinations, server: { address } }: RoutedSession): boolean =>
@@ -180,7 +182,7 @@ function prepareForOtherTenants(
   // statement is a COPY FROM STDIN that can take a WHERE clause.
   const isGuarded = facts.statement.isQuery && areChecksOn(facts) && view.state !== 'complete'
   return isGuarded && analysis.copyTenant !== undefined
-    ? guardedCopy(statement.sql ?? '', analysis.copyTenant)
+    ? guardedCopy(statement.sql ?? '', analysis.copyTenant, session.destinations.keyspace.keyType)
     : undefined
 }
 

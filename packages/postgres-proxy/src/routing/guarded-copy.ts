@@ -1,22 +1,61 @@
-// Keeps COPY FROM from storing rows in a region that must not have them, by adding a WHERE clause. `admit.ts` has the result sent
-// in place of the client's Query. "Copy" here is the SQL command, not a replica. The fence is the trigger in each database that
-// refuses writes to tenants that the database does not own.
+// Keeps COPY FROM from storing rows in a region that must not have them. `admit.ts` has `guardedCopy` sent in place of the
+// client's Query. "Copy" here is the SQL command, not a replica. The fence is the trigger in each database that refuses writes
+// to tenants that the database does not own.
 
 import { quoteName } from '@meridian/postgres'
-import { asBytes, CLIENT, message } from '../wire/messages.ts'
+import type { KeyType } from '@meridian/topology'
+import type { MessageReader } from '../wire/message-reader.ts'
+import { asBytes, CLIENT, message, SERVER } from '../wire/messages.ts'
+
+/** The setting with the tenant of a skipped row, as an array, which can hold NULL and an empty text. */
+const SKIPPED = `'meridian.skipped'`
 
 /**
- * Returns a Query that runs a COPY FROM STDIN, and fails at the first row of a tenant that the database does not own. The
- * fence, which is an AFTER trigger, would refuse that row too. But by then the row would be in the table's file and in the
- * WAL, although its tenant may be restricted to another region.
+ * Returns a Query that runs a COPY FROM STDIN without the rows of tenants that the database does not own, and then fails if
+ * there were any. The fence, an AFTER trigger, would leave such a row in the table's file and in the WAL. Any error inside the
+ * COPY would put its line into the server's log.
  */
-export function guardedCopy(sql: string, tenantColumn: string): Buffer {
+export function guardedCopy(sql: string, tenantColumn: string, type: KeyType): Buffer {
   const tenant = asBytes(quoteName(tenantColumn))
-  // For a foreign tenant, the SQL function `meridian.admit` raises the fence's own error. If the tenant has just moved here, it
-  // returns instead, and `meridian.refuse` raises an error that asks the client to retry. `is null` only makes the call a boolean
-  // expression.
-  const refusal = `meridian.refuse('NOT_LEADER', meridian.admit(${tenant})::pg_catalog.text) is null`
-  const guard = `where case when meridian.owns(${tenant}) then true else ${refusal} end`
+  const skip = `pg_catalog.set_config(${SKIPPED}, array[${tenant}]::pg_catalog.text, true) is null`
+  // `meridian.admit` raises the fence's own error. If the tenant has just moved here, it returns instead, and `meridian.refuse`
+  // asks the client to retry.
+  const refusal = `meridian.refuse('NOT_LEADER', meridian.admit((skipped::${type}[])[1])::pg_catalog.text)`
   // The line break ends a `--` comment with which the client's text may end.
-  return message(CLIENT.query, `${sql.trimEnd().replace(/;$/, '')}\n${guard}`)
+  return message(
+    CLIENT.query,
+    `${sql.trimEnd().replace(/;$/, '')}\nwhere case when meridian.owns(${tenant}) then true else ${skip} end;
+    select ${refusal} from pg_catalog.current_setting(${SKIPPED}, true) skipped where skipped <> ''`,
+  )
+}
+
+/** Turns the responses to a {@link guardedCopy} into those of a single COPY. */
+export class GuardedAnswers {
+  /** After the COPY has ended, this is its CommandComplete, which waits for the check. */
+  #state: 'sent' | 'copying' | Buffer | undefined
+
+  /** Call it when the Query is sent. No earlier statement may still fail. */
+  expect(): void {
+    this.#state = 'sent'
+  }
+
+  /** Called for each message of the database. `own` means that it is to be dropped. */
+  take(reader: MessageReader): 'own' | 'incomplete' | undefined {
+    const [state, { type }] = [this.#state, reader]
+    if (state === undefined) return undefined
+    if (type === SERVER.error) this.#state = undefined
+    if (type === SERVER.copyIn) this.#state = 'copying'
+    if (state === 'sent') return undefined
+    if (type === SERVER.rowDescription) return 'own'
+    if (type !== SERVER.commandComplete) return undefined
+    if (state !== 'copying') {
+      reader.replace(state)
+      this.#state = undefined
+      return undefined
+    }
+    const whole = reader.peek(reader.size)
+    if (whole === undefined) return 'incomplete'
+    this.#state = Buffer.from(whole)
+    return 'own'
+  }
 }

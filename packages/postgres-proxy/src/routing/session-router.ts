@@ -25,6 +25,7 @@ import { ReadSettings } from './facts/settings.ts'
 import { SqlPrepared } from './facts/sql-prepared.ts'
 import { TransactionRecord } from './facts/transaction-record.ts'
 import { firstStatement } from './first-statement.ts'
+import { GuardedAnswers } from './guarded-copy.ts'
 import { KeyCheck } from './key-check.ts'
 import type { KeyVerdict } from './key-check.ts'
 import { OwnerRead } from './owner-read.ts'
@@ -57,6 +58,7 @@ export class SessionRouter implements RouterView {
   /** One entry for each unanswered write: its look-up, if a single look-up is all that names its tenant. See `refused`. */
   #writing: (string | undefined)[] = []
   /** The facts that were fetched for the current statement, and its last verdict. Both are dropped when it is sent. */
+  readonly guardedAnswers = new GuardedAnswers()
   #pending: PendingStatement | undefined
   #admitted: Admitted | undefined
   /** Creates `#pending` on demand, because only some statements need facts to be fetched. */
@@ -103,12 +105,11 @@ export class SessionRouter implements RouterView {
     return mayBePipelined(this.session, this.#transaction.isAcceptedHere && !mayRenewSnapshot)
   }
 
-  /**
-   * The Query to send in place of a COPY FROM that has just been admitted, if any. It has an added WHERE clause, which fails at
-   * the first row of a tenant that the database does not own, before that row is stored.
-   */
-  get guardedQuery(): Buffer | undefined {
-    return this.#admitted?.guardedQuery
+  /** Returns the Query to send in place of a COPY FROM that has just been admitted, if any, and expects its responses. */
+  takeGuardedQuery(): Buffer | undefined {
+    const query = this.#admitted?.guardedQuery
+    if (query !== undefined) this.guardedAnswers.expect()
+    return query
   }
 
   /** The text to run in place of a statement with SKIP LOCKED that has just been admitted, if any. It takes only owned rows. */

@@ -44,6 +44,9 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   const { reader } = server.peer
   // If another connection has run the client's call of an advisory lock function, its result replaces this message.
   session.locks.substitute(reader)
+  const guarded = session.router.guardedAnswers.take(reader)
+  if (guarded === 'own') reader.pass(undefined)
+  if (guarded !== undefined) return guarded === 'own'
   const { type } = reader
   if (type === SERVER.error) restoreRefusal(reader)
   // The detail is the message's command tag, SQLSTATE or transaction status.

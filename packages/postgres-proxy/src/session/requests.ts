@@ -356,8 +356,7 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   } else if (meaning === 'reset') tenancy.reset()
   else tenancy.confirmSet()
   watch.sent()
-  // `guardedQuery` is a COPY FROM with an added check, which fails at the first row of another owner's tenant.
-  const replacement = limited ?? translated ?? session.router.guardedQuery
+  const replacement = limited ?? translated ?? session.router.takeGuardedQuery()
   if (replacement !== undefined) return sendInPlace(session, replacement)
   session.pass(session.toServer)
   return true
