@@ -39,6 +39,12 @@ begin
   foreach tenant in array array[becomes, was] loop
     if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
   end loop;
+  if becomes is null and was <> '0'::bigint and exists (select from meridian.restricted where low <= was and (high is null or was < high)) then
+    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+      message = pg_catalog.concat(pg_catalog.format('meridian: a row of %s cannot become global, because its tenant %s has a residency rule', root, was), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
+      detail = 'Reason: restricted-row-to-global.',
+      hint = 'Delete the row, and insert a new one with what every region may store.', table = root::text;
+  end if;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
   if reference is not null and not meridian.holds_all(part) then
     raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
@@ -6344,6 +6350,11 @@ CREATE TABLE meridian.restore_point (
     document json NOT NULL
 );
 
+CREATE TABLE meridian.restricted (
+    low bigint NOT NULL,
+    high bigint
+);
+
 CREATE UNLOGGED SEQUENCE meridian.revoked
     START WITH 1
     INCREMENT BY 1
@@ -6714,6 +6725,9 @@ ALTER TABLE ONLY meridian.restore
 ALTER TABLE ONLY meridian.restore_point
     ADD CONSTRAINT restore_point_pkey PRIMARY KEY (name);
 
+ALTER TABLE ONLY meridian.restricted
+    ADD CONSTRAINT restricted_pkey PRIMARY KEY (low);
+
 ALTER TABLE ONLY meridian.role_record
     ADD CONSTRAINT role_record_pkey PRIMARY KEY (single);
 
@@ -7055,6 +7069,10 @@ ALTER TABLE meridian.restore ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.restore_point FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.restore_point ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.restricted FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.restricted ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.role_record FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

@@ -21,7 +21,9 @@ export const knownReport = (regions: PostgresRegions, flags: string, exits: numb
     'every place answers the residency report',
     async () => {
       const report = await regions.command(`residency report ${flags}`.trim(), exits)
-      return /"unknown": 0,|, 0 unknown$/m.test(report) && !/^not (asked|counted):|"unknown": "[^"]/m.test(report) && report
+      return (
+        /"unknown": 0,|, 0 unknown$/m.test(report) && !/^not (asked|counted):|"unknown": "[^"]/m.test(report) && report
+      )
     },
     ['FINDINGS'],
   )

@@ -33,6 +33,7 @@ const WITHOUT_CASE: Readonly<Record<string, string>> = {
   'key-was-outdated': 'tests/int/postgres/outdated-copies.test.ts',
   'no-catalog': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
   'range-without-owner': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
+  'restricted-row-to-global': 'tests/int/postgres/marked-values.test.ts',
   'row-may-be-moving': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
   'snapshot-before-copy': 'packages/postgres-proxy/src/routing/reads.int.test.ts',
 }

@@ -319,7 +319,9 @@ it('refuses the value of a tenant whose rows may not be in this region', async (
 })
 
 it('names the claimed indexes whose hashes leave the regions of a rule, and not the exempt one', async () => {
-  expect(await knownReport(regions, 'shop', [0, 6])).toMatch(/: unique indexes whose claims .*\n +one_slug, visits_pkey\n/)
+  expect(await knownReport(regions, 'shop', [0, 6])).toMatch(
+    /: unique indexes whose claims .*\n +one_slug, visits_pkey\n/,
+  )
 })
 
 it('claims for a direct writer away from the home, and releases after a cascade', async () => {

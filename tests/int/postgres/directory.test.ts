@@ -94,7 +94,7 @@ it('names the directory tables and their columns, before and after a restriction
   const text = await knownReport(regions, '--restricted', [0])
   expect(text).toMatch(/directory: seats of shop is also in eu, us, with the columns team, person/)
   expect(text).toMatch(/: global tables without a foreign key .*\n .*\bpeople\b/)
-  expect(text).toMatch(/one that an UPDATE takes from a tenant, in shop\n +carts, coupons, items$/m)
+  expect(text).toMatch(/a row without a tenant is global, in shop\n +carts, coupons, items$/m)
   expect(text).toMatch(/2 ranges with a rule: 2 met except for directory tables, 0 violated/)
   expect(text).not.toMatch(/\bmet\b(?! except)/)
   expect(text).toMatch(/^Stored in regions that a rule forbids:\nallowed on .*any table, in shop\n +stars\n/)

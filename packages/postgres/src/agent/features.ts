@@ -25,6 +25,7 @@ import { finishUpgrade } from '../streams/upgrade/convert.ts'
 import { AbandonedSessions } from './abandoned-sessions.ts'
 import type { AgentRun, Loop, RunParts } from './agent-run.ts'
 import { pulseWhileLate, writeMarks } from './heartbeat.ts'
+import { restrictedTenants } from './restricted-tenants.ts'
 import { RoleKeeper } from './role-keeper.ts'
 import { mixedWriteCounter } from './tenant-service.ts'
 
@@ -197,6 +198,7 @@ export const FEATURES: readonly Open[] = [
   quarantine,
   halves,
   globalTables,
+  restrictedTenants,
   readers,
   mixedTransactions,
   claims,

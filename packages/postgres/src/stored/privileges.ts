@@ -38,7 +38,7 @@ export const PUBLIC_FUNCTIONS = {
 export const PUBLIC_RELATIONS = {
   /** The state of the fence, which its triggers read as the writer, and the kinds of the tables, which proxies read. */
   SELECT: `calm child_table directory_table fence forced installation lease leased_in listed_table mixed_hold narrowed paused_until regrouped
-    removed_shards replaced revoked shard tenant_setting`,
+    removed_shards replaced restricted revoked shard tenant_setting`,
   /** Notes that triggers make as the writer. */
   INSERT: 'mixed_write tenant_change written',
   'SELECT,INSERT,DELETE': 'replica_write',

@@ -109,6 +109,13 @@ export const STORED_REFUSALS = {
     hint: '{remedy} Or insert a new row and delete the old one, in two transactions.',
     remedy: 'Move both tenants to one region. Or insert a new row and delete the old one, in two transactions.',
   },
+  'restricted-row-to-global': {
+    code: '0A000',
+    when: 'An `UPDATE`, or `ON DELETE SET NULL`, takes the tenant from a row of a restricted tenant. Every region would get the row.',
+    message: 'meridian: a row of {table} cannot become global, because its tenant {from} has a residency rule',
+    withoutTenants: 'a row of a restricted tenant cannot become global',
+    hint: 'Delete the row, and insert a new one with what every region may store.',
+  },
   'global-row-to-tenant': {
     code: '0A000',
     when: 'An `UPDATE` gives a tenant to a row that had none, while tenants of other regions can refer to that row.',

@@ -141,6 +141,7 @@ export class AssignmentSet {
       isInherited: role === 'none' && overlapping(this.all ?? [], keys).every(({ isInherited }) => isInherited),
       freeze: record.freezeOperation === '' ? undefined : operationId(record.freezeOperation),
       learners: record.learners.map((learner) => nodeId(learner.nodeId)),
+      isRestricted: record.restricted === true,
       isLeased,
     }
     return Object.defineProperty(assignment, 'leased', LEASED) as typeof assignment & Assignment

@@ -24,7 +24,7 @@ export type ExposureParts = AskParts & { readonly globalView: Pick<GlobalView, '
 const REASONS = {
   polymorphic: 'global tables with a column that can name a row of any table',
   referring: 'global tables with a foreign key to a table of tenants',
-  nullable: 'tables of tenants in which a row without a tenant is global, also one that an UPDATE takes from a tenant',
+  nullable: 'tables of tenants in which a row without a tenant is global',
   claimed: "unique indexes whose claims let any region test a guess of a tenant's value",
   global: 'global tables without a foreign key to a table of tenants',
 }

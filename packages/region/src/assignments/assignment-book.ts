@@ -67,6 +67,8 @@ export class AssignmentBook {
   #taken: ReadonlyMap<RangeId, TakenShards> = new Map()
   /** Among these are all owner pages that do not have the generation of their range. */
   readonly #outdated: Set<RangeId>
+  /** Whether each range has a residency rule of its own, as the nodes were last told. */
+  readonly #restricted = new Map<RangeId, boolean>()
 
   constructor(sources: AssignmentSources, changesOf: (node: NodeId) => Iterable<ChangedShards> | undefined) {
     this.#sources = sources
@@ -101,7 +103,11 @@ export class AssignmentBook {
   rangesChanged(ids: Iterable<RangeId>): void {
     for (const id of ids) {
       this.#outdated.add(id)
-      this.#forgetHolders(this.#sources.view.pages.get(id)?.page)
+      const page = this.#sources.view.pages.get(id)?.page
+      this.#forgetHolders(page)
+      const told = this.#restricted.get(id)
+      this.#restricted.delete(id)
+      if (told !== undefined && page !== undefined && told !== this.#followRule(page)) this.#noteAll(id)
     }
     const taken = this.#takenFrom()
     for (const id of new Set([...taken.keys(), ...this.#taken.keys()])) {
@@ -247,6 +253,11 @@ export class AssignmentBook {
     return getOrInsert(this.#learners, rangeId, (id) => this.#learnersOf(id))
   }
 
+  /** From now on, the nodes are told when it changes. */
+  #followRule({ rangeId }: Page): boolean {
+    return getOrInsert(this.#restricted, rangeId, (id) => this.#sources.ranges.get(id)?.residency !== undefined)
+  }
+
   #knownDigestOf(page: Page): bigint {
     return getOrInsert(this.#digests, page, () => this.#digestOf(page))
   }
@@ -258,7 +269,9 @@ export class AssignmentBook {
       page.role === 'owner' ? this.#followLearners(page) : { pages: [this.#followOwner(page)], addresses: '' }
     const addresses = Array.from(factsOf(page).held.keys(), (id) => nodes.get(id)?.node.address)
     // Another release may make other records of the same page.
-    const hash = createHash('sha256').update(JSON.stringify([RELEASE.version, addresses, away.addresses]))
+    const hash = createHash('sha256').update(
+      JSON.stringify([RELEASE.version, addresses, away.addresses, this.#followRule(page)]),
+    )
     for (const each of [page, ...away.pages]) if (each !== undefined) hash.update(packedOf(each).bytes)
     return hash.digest().readBigUInt64BE()
   }
@@ -316,6 +329,7 @@ export class AssignmentBook {
   #recordOf(page: Page, index: number): ShardRecord {
     const { view, region, ranges } = this.#sources
     const record = shardRecordOf(page, index, region, { get: (id) => view.nodes.get(id)?.node })
+    if (this.#followRule(page)) record.restricted = true
     if (page.role === 'standby') {
       const theirs = sameShardOf(page, index, this.#followOwner(page))
       const ownerLeader = theirs?.status === 'assigned' ? theirs.leader : undefined

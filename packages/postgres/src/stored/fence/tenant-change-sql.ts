@@ -4,7 +4,7 @@ import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { raiseSql } from '../refusals.ts'
 import { hasSeveralParentsSql, recordedColumn } from '../sql/kind-sql.ts'
-import { tagSql } from './admit-sql.ts'
+import { exactly, tagSql } from './admit-sql.ts'
 import { FENCE_LOCKS } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
 
@@ -75,6 +75,8 @@ create unlogged table if not exists meridian.tenant_change_count (
   last_ms bigint not null,
   primary key (tenant, other, relation)
 );
+-- The tenants that have a residency rule, from low up to but without high. The agent keeps it.
+create table if not exists meridian.restricted (low ${type}${exactly(type)} primary key, high ${type}${exactly(type)});
 -- This trigger checks at the commit that the database still owns the tenants that admit_change has admitted.
 do $$ begin
   if not exists (select from pg_trigger where tgrelid = 'meridian.tenant_change'::regclass) then
@@ -121,7 +123,8 @@ begin
   return null;
 end $$;
 
--- Admits the transaction to both tenants and records the change, or fails if they have different owners.
+-- Admits the transaction to both tenants and records the change, or fails if they have different owners, or if a
+-- restricted row would become global.
 create or replace function meridian.admit_change(part regclass, was ${type}, becomes ${type}) returns void language plpgsql as $$
 declare
   root regclass := ${rootOf('part')};
@@ -150,6 +153,9 @@ begin
   foreach tenant in array array[becomes, was] loop
     if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
   end loop;
+  if becomes is null and was <> ${home} and exists (select from meridian.restricted where low <= was and (high is null or was < high)) then
+    ${raiseSql('restricted-row-to-global', { table: 'root', from: 'was' })}, table = root::text;
+  end if;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
   if reference is not null and not meridian.holds_all(part) then
     ${raiseSql('global-row-to-tenant', { table: 'root', constraint: 'quote_ident(reference)' })}, table = root::text, constraint = reference;

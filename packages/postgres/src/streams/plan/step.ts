@@ -49,6 +49,8 @@ export interface Assignment extends KeyRange {
   readonly freeze: OperationId | undefined
   /** The databases of the shard's standby regions, as far as this region knows them. */
   readonly learners: readonly NodeId[]
+  /** The range has a residency rule of its own. */
+  readonly isRestricted?: boolean
   /** Whether the region has a valid lease on the shard. No other region can take over while it does. */
   readonly leased: boolean
 }

@@ -167,6 +167,11 @@ export interface ShardRecord {
    * that one.
    */
   origin: string;
+  /**
+   * The range has a residency rule of its own, so its data may be in fewer regions than the rest of its keyspace. Set only
+   * in the assignments of nodes.
+   */
+  restricted?: boolean | undefined;
 }
 
 export interface Replica {
@@ -962,6 +967,7 @@ function createBaseShardRecord(): ShardRecord {
     ownerToken: undefined,
     ownerLeader: undefined,
     origin: "",
+    restricted: undefined,
   };
 }
 
@@ -1023,6 +1029,9 @@ export const ShardRecord: MessageFns<ShardRecord> = {
     }
     if (message.origin !== "") {
       writer.uint32(138).string(message.origin);
+    }
+    if (message.restricted !== undefined) {
+      writer.uint32(328).bool(message.restricted);
     }
     return writer;
   },
@@ -1182,6 +1191,14 @@ export const ShardRecord: MessageFns<ShardRecord> = {
             }
 
             message.origin = reader.string();
+            continue;
+          }
+          case 41: {
+            if (tag !== 328) {
+              break;
+            }
+
+            message.restricted = reader.bool();
             continue;
           }
         }
