@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { readPems, systemClock } from '@meridian/loop'
+import { hasRetiredRoot, readPems, systemClock } from '@meridian/loop'
 import type { TlsPems } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
 import { askListener } from './certs/ask-listener.ts'
@@ -72,9 +72,15 @@ export class NatsRenewal {
   }
 
   async #look(signal: AbortSignal): Promise<void> {
-    const { folder, place, program, reload, restart } = this.#options
+    const { folder, place, reload } = this.#options
     const pems = await readPems(folder)
     if (areSame(pems, this.#used)) return
+    // A reload would keep the connections that the retired root has admitted.
+    if (this.#used !== undefined && hasRetiredRoot(this.#used.ca, pems.ca)) {
+      await this.#restart('has connections from before a root was retired', signal)
+      this.#used = undefined
+      return
+    }
     const ask = async (): Promise<string | undefined> =>
       differenceOf(await askListener({ address: place.listens[0] ?? '', greets: true }, pems), pems)
     // SIGHUP ends a nats-server that has only just started. One that answers handles it.
@@ -93,10 +99,15 @@ export class NatsRenewal {
     if (!areSame(pems, await readPems(folder))) return
     if (areSame(pems, this.#restartedFor))
       throw new Error(`after a restart it still ${difference}; see ${place.confPath}`)
+    await this.#restart(`has refused to reload, and ${difference}`, signal)
+    this.#restartedFor = pems
+  }
+
+  async #restart(why: string, signal: AbortSignal): Promise<void> {
+    const { place, program, restart } = this.#options
     // With a configuration that is wrong it would not come back.
     await run(program, ['-t', '--config', place.confPath], { signal, timeout: CHECK_MS_MAX })
-    this.#tell(`has refused to reload, and ${difference}: it is restarted`)
-    this.#restartedFor = pems
+    this.#tell(`${why}: it is restarted`)
     restart()
   }
 

@@ -2,6 +2,10 @@ export { aborted, unlessAborted } from './aborted.ts'
 export { calledBy, callOrigin } from './caller.ts'
 export type { CallOrigin } from './caller.ts'
 export { lifeLeftMs, whileOpen } from './tls/certificate-end.ts'
+/** @internal */
+export { whileTrusted } from './tls/certificate-end.ts'
+/** @internal */
+export { hasRetiredRoot } from './tls/tls-identity.ts'
 export { systemClock } from './clock.ts'
 export type { Clock } from './clock.ts'
 export { fetchAnyPort } from './fetch-any-port.ts'

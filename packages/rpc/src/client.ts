@@ -32,6 +32,7 @@ export class GrpcChannel implements Channel {
   readonly #periodic = new PeriodicCalls()
   #isClosed = false
   #heldUntilMs = -Infinity
+  #trust: AbortSignal | undefined
   readonly #hlc: MessageClock | undefined
   readonly #login: Via['login']
 
@@ -44,6 +45,9 @@ export class GrpcChannel implements Channel {
 
   /** The role is checked in the handshake, so that no request and no login reaches the wrong process. */
   #clientFor({ fullName }: ServiceDefinition): Client {
+    // A process that only a retired root vouches for gets no further call.
+    if (this.#trust?.aborted === true) this.#closeClients(() => true)
+    this.#trust = this.#via.tls?.trust
     const roles = this.#via.tls === undefined ? ROLES : servedBy(fullName)
     const known = this.#clients.find((each) => each.roles.every((role) => roles.includes(role)))
     if (known !== undefined) return known.client

@@ -5,6 +5,8 @@ import { whileOpen } from '@meridian/loop'
 const FAREWELL_MS = 30_000
 /** Whoever connects with less time left has no new certificate, and would connect again and again. */
 const LEFT_MS_MIN = 2000
+/** How long a connection outlasts a retired root, so that its running calls can end, ms. */
+export const UNTRUSTED_MS = 3000
 
 /** Ends a connection after this time. A caller that comes back with the same certificate is asked again, at half of what is left. */
 export function endAfter(connection: ServerHttp2Session, leftMs: number): void {

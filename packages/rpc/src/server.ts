@@ -11,11 +11,12 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
-import { LinkedAbort } from '@meridian/loop'
+import { LinkedAbort, whileTrusted } from '@meridian/loop'
 import { hostOf, MeridianError } from '@meridian/topology'
 import { CallGate } from './call-gate.ts'
 import { certificateInterceptor } from './certificate-interceptor.ts'
 import type { Admission } from './certificate-interceptor.ts'
+import { endAfter, UNTRUSTED_MS } from './connection-end.ts'
 import { CONNECTION_LIMITS, limitConnections } from './connection-limits.ts'
 import { CutShort, cutShort } from './cut-short.ts'
 import { methodPath, PERIODIC_SUFFIX } from './definition.ts'
@@ -77,7 +78,10 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
     // grpc-js has an option for the window, but only its clients use it.
     each.updateSettings({ initialWindowSize: FLOW_CONTROL_WINDOW_BYTES })
     each.on('session', (session) => session.setLocalWindowSize(FLOW_CONTROL_WINDOW_BYTES))
-    if (options.tls !== undefined) limitConnections(each, { ...CONNECTION_LIMITS, ...options.limits }, options.log)
+    const { tls } = options
+    if (tls === undefined) continue
+    limitConnections(each, { ...CONNECTION_LIMITS, ...options.limits }, options.log)
+    each.on('session', (session) => whileTrusted(session, tls, () => endAfter(session, UNTRUSTED_MS)))
   }
   health.setServing(true)
   let closed: Promise<void> | undefined

@@ -53,10 +53,10 @@ regions:
   await on('h2', 'certs keep us-east --host h2 --once')
   expect(await on('h2', `certs status --dir ${join(path, 'h2/tls')}`)).toContain('2 certificates, 0 to renew')
 
-  await expect(on('h1', 'certs revoke us-east/h2')).rejects.toMatchObject({
+  await expect(on('h1', 'certs revoke us-east/h2 --wait 1s')).rejects.toMatchObject({
     code: 6,
-    stdout: expect.stringContaining('us-east/h2 gets no new certificates'),
-    stderr: expect.stringContaining('still has access'),
+    stdout: expect.stringContaining('us-east/h2 still has access'),
   })
+  expect(await on('h1', 'certs revoke us-east/h2')).toContain('us-east/h2 has no access any more')
   await keep('h2')('does not know the key of this machine')
 }, 600_000)

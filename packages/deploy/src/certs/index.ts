@@ -41,6 +41,8 @@ export { findMachine, machineClient, machinesIn, placeOf } from './keeper/entitl
 /** @internal */
 export { renewMachine } from './keeper/renewal.ts'
 /** @internal */
+export { untilRevoked } from './keeper/revocation.ts'
+/** @internal */
 export { isKept, nameOf } from './keeper/roster.ts'
 /** @internal */
 export type { MachineId } from './keeper/roster.ts'

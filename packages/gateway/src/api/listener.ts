@@ -3,6 +3,7 @@ import { createServer } from 'node:http'
 import type { RequestListener, Server, ServerResponse } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import type { Socket } from 'node:net'
+import { whileTrusted } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
 import { CONNECTION_LIMITS, limitHandshakes } from '@meridian/rpc'
 import { hostOf, httpAddressOf, MeridianError, messageOf } from '@meridian/topology'
@@ -99,6 +100,7 @@ function httpServer(tls: TlsIdentity | undefined, answer: RequestListener): Serv
   const server = createSecureServer({ ...HTTP, ...tls.pems, ...asked, minVersion }, answer)
   tls.listen((pems) => server.setSecureContext({ ...pems, minVersion }))
   limitHandshakes(server, CONNECTION_LIMITS)
+  server.on('secureConnection', (socket) => whileTrusted(socket, tls, () => socket.destroy()))
   return server
 }
 

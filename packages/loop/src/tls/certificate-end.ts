@@ -1,5 +1,7 @@
+import { addAbortListener } from 'node:events'
 import type { EventEmitter } from 'node:events'
 import type { PeerCertificate } from 'node:tls'
+import type { TlsIdentity } from './tls-identity.ts'
 
 /** Node's timers cannot wait longer than 2^31 ms, so a connection ends after 24 days, if its certificate lives longer. */
 const AGE_MS_MAX = 24 * 24 * 3_600_000
@@ -17,4 +19,10 @@ export function lifeLeftMs(certificate: PeerCertificate | null, nowMs = Date.now
 export function whileOpen(connection: EventEmitter, afterMs: number, act: () => void): void {
   const timer = setTimeout(act, afterMs).unref()
   connection.once('close', () => clearTimeout(timer))
+}
+
+/** Calls `end` if a root is retired while the connection is open. Its peer may have been admitted by that root. */
+export function whileTrusted(connection: EventEmitter, { trust }: TlsIdentity, end: () => void): void {
+  const listener = addAbortListener(trust, end)
+  connection.once('close', () => listener[Symbol.dispose]())
 }

@@ -1,4 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { checkServerIdentity } from 'node:tls'
@@ -22,6 +23,13 @@ const LOOK_EVERY_MS = 5_000
 /** A certificate should have been replaced at half of its life. With less than a quarter left, something is wrong. */
 export const SHARE_LEFT_MIN = 0.25
 
+/** Every connection listens to it. */
+function newTrust(): AbortController {
+  const trust = new AbortController()
+  setMaxListeners(0, trust.signal)
+  return trust
+}
+
 type Listener = (pems: TlsPems) => void
 type CaListener = (update: { readonly caCertificate: Buffer }) => void
 type PairListener = (update: { readonly certificate: Buffer; readonly privateKey: Buffer }) => void
@@ -37,6 +45,7 @@ export class TlsIdentity implements Disposable {
   readonly #looks: NodeJS.Timeout
   /** The certificate whose end was told. */
   #told: Buffer | undefined
+  #trust = newTrust()
 
   private constructor(folder: string, pems: TlsPems, log: Logger, lookEveryMs: number) {
     this.folder = folder
@@ -51,6 +60,11 @@ export class TlsIdentity implements Disposable {
 
   get pems(): TlsPems {
     return this.#pems
+  }
+
+  /** Aborts when one of the present roots is retired. The connections from before must then end. */
+  get trust(): AbortSignal {
+    return this.#trust.signal
   }
 
   /** The names in the certificate, as Node prints them. */
@@ -109,6 +123,10 @@ export class TlsIdentity implements Disposable {
       this.#pems = checked(pems, this.folder)
       log.info({ folder: this.folder, until: new Date(this.untilMs).toISOString() }, 'certificate renewed')
       for (const listener of this.#listeners.values()) listener(pems)
+      if (!hasRetiredRoot(ca, pems.ca)) return
+      const ended = this.#trust
+      this.#trust = newTrust()
+      ended.abort()
     } catch (error) {
       // Perhaps only one of the files has been replaced yet.
       log.warn({ err: error, folder: this.folder }, 'new certificate not usable; the old one stays')
@@ -160,10 +178,22 @@ function checked({ ca, cert, key }: TlsPems, folder: string): TlsPems {
   return { ca, cert, key }
 }
 
+const pemsIn = (ca: Buffer): X509Certificate[] =>
+  (ca.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map(
+    (pem) => new X509Certificate(pem),
+  )
+
+/** Whether a new `ca.crt` lacks the key of a root of the old one. */
+export function hasRetiredRoot(before: Buffer, after: Buffer): boolean {
+  const kept = pemsIn(after)
+  return pemsIn(before).some(
+    (old) => old.subject === old.issuer && !kept.some(({ publicKey }) => publicKey.equals(old.publicKey)),
+  )
+}
+
 /** etcd and NATS accept a chain that ends at any CA of the file. OpenSSL, and so Node, accepts only one that ends at a root. */
 function checkRoots(ca: Buffer, path: string): void {
-  const pems = ca.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
-  const trusted = pems.map((pem) => new X509Certificate(pem))
+  const trusted = pemsIn(ca)
   if (trusted.some(({ subject, issuer }) => subject === issuer)) return
   const last = trusted.at(-1)
   if (last === undefined) throw new Error(`${path} has no certificate in PEM format`)

@@ -7,7 +7,7 @@ import { splitHostPort } from '@meridian/deploy'
 import type { ProcessPlace } from '@meridian/deploy'
 import { listenerOf, monitoringApp } from '@meridian/gateway'
 import type { MonitoringSources } from '@meridian/gateway'
-import { lifeLeftMs, whileOpen } from '@meridian/loop'
+import { lifeLeftMs, whileOpen, whileTrusted } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
 import { limitHandshakes } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
@@ -60,9 +60,10 @@ export function serverFor(
     handshakesPerAddress: maxConnections / 4,
   })
   tls.listen((pems) => server.setSecureContext({ ...pems, minVersion: 'TLSv1.3' }))
-  server.on('secureConnection', (socket) =>
-    whileOpen(socket, lifeLeftMs(socket.getPeerCertificate()), () => socket.destroy()),
-  )
+  server.on('secureConnection', (socket) => {
+    whileOpen(socket, lifeLeftMs(socket.getPeerCertificate()), () => socket.destroy())
+    whileTrusted(socket, tls, () => socket.destroy())
+  })
   return server
 }
 

@@ -3,7 +3,9 @@ import { aborted } from '@meridian/loop'
 import { EXIT_CODES } from '@meridian/protocol'
 import { MeridianError } from '@meridian/topology'
 import type { Command } from 'commander'
+import { duration } from '../postgres/duration-options.ts'
 import { REGIONS, STATE } from '../../paths.ts'
+import { printable } from '../../print/printable.ts'
 import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import { asStateOwner } from '../cluster/this-machine.ts'
@@ -98,25 +100,38 @@ function addEnroll(certs: Command): void {
 
 function addRevoke(certs: Command): void {
   const command = inState(certs.command('revoke'))
-    .summary('End all tokens, and the renewals of a machine.')
+    .summary('End all tokens, and the access of a machine.')
     .description(
-      'Runs on the first machine. Ends all tokens. The named machine gets no new certificates; those that it has stay valid ' +
-        `until they expire, and so do its CAs if it ran a server. Only a new root ends its access, so the command exits with ${EXIT_CODES.findings}.`,
+      'Runs on the first machine. Ends all tokens. To end the access of the named machine, the keepers replace the root, and ' +
+        `restart etcd and NATS on all other machines. The command waits for that, and exits with ${EXIT_CODES.findings} while ` +
+        'the machine still has access. The keepers go on without it, and it can be repeated.',
     )
     .argument('[machine]', 'REGION or REGION/HOST')
-    .action(async (machine: string | undefined, { state }: Options, self: Command) => {
-      const context = contextOf(self)
-      const { terminal } = context
-      const { revokeMachine } = await import('@meridian/deploy/certs')
-      const hasCa = (await asStateOwner(() => revokeMachine(state, machine))) === 'server'
-      terminal.show(
-        () => ({ machine: machine ?? null, hasCa }),
-        () => ['all tokens have ended', ...(machine === undefined ? [] : [`${machine} gets no new certificates`])],
-      )
-      if (machine === undefined) return
-      const until = hasCa ? 'its CAs still sign, also for admin' : 'its certificates are valid until they expire'
-      terminal.note(`${machine} still has access: ${until}. To end that, rotate the root: meridian certs root add`)
-      context.exitWith(EXIT_CODES.findings)
-    })
+    .addOption(duration('--wait <duration>', 'how long to wait for the keepers', '10m'))
+    .action(
+      async (machine: string | undefined, { state, wait }: Options & { readonly wait: number }, self: Command) => {
+        const context = contextOf(self)
+        const { terminal, signal } = context
+        const { revokeMachine, untilRevoked } = await import('@meridian/deploy/certs')
+        const hasCa = (await asStateOwner(() => revokeMachine(state, machine))) === 'server'
+        const left = machine && (await untilRevoked(state, wait, signal, (text) => terminal.progress(printable(text))))
+        const outcome = left
+          ? [`${machine} gets no new certificates`, printable(left.text)]
+          : [`${machine} has no access any more`]
+        terminal.show(
+          () => ({ machine: machine ?? null, hasCa, pending: left ? left.text : null }),
+          () => ['all tokens have ended', ...(machine === undefined ? [] : outcome)],
+        )
+        if (machine === undefined) return
+        if (left) context.exitWith(EXIT_CODES.findings)
+        terminal.note(left ? (left.isStopped ? 'then repeat this command' : WHILE_BEHIND) : AFTER_REVOCATION)
+      },
+    )
   withExamples(command, 'meridian certs revoke', 'meridian certs revoke us-east/h3')
 }
+
+const WHILE_BEHIND =
+  'the keepers go on. Start each machine that they wait for, and read the log of its keeper, or revoke it too'
+const AFTER_REVOCATION =
+  'next: copy certs/ to your safe place again, change the passwords of the pools, and give the applications the output of ' +
+  '"meridian certs root show"'

@@ -63,7 +63,7 @@ export async function runRemove(command: CommandContext, typed: string, options:
       await asStateOwner(() => unenroll(STATE, [machine]))
       const lines = [
         `${machine} is removed. Run this there: meridian machine reset`,
-        'Until then it has valid certificates. If it was stolen, rotate the root too.',
+        'Until then it still has access. If you cannot reset it, rotate the root: meridian certs root add',
       ]
       return { state: 'done', lines }
     }

@@ -16,7 +16,9 @@ import {
   machineKey,
   memberNamed,
   nameOf,
+  readRoots,
   readRoster,
+  sha256,
   withMember,
   writeRoster,
 } from './roster.ts'
@@ -38,7 +40,7 @@ export async function foundCluster(state: string, topology: Topology, machine?: 
   const member = await firstMember(dir, topology, name)
   await initCerts(dir, topology, Date.now())
   await readCredential(join(dir, ROOTS.current))
-  await writeRoster(dir, withMember({ first: name, machines: known?.machines ?? [] }, member))
+  await writeRoster(dir, withMember({ machines: [], ...known, first: name }, member))
 }
 
 /**
@@ -69,10 +71,10 @@ async function firstMember(dir: string, topology: Topology, name: string): Promi
 }
 
 /**
- * Ends all tokens, and all renewals of a machine. Its certificates and CAs stay valid.
+ * Ends all tokens, and all renewals of a machine. The keepers then end its access: see `revocation.ts`. Can be repeated until then.
  *
  * @param name such as `us-east/h3`; undefined: only the tokens
- * @returns what the machine was
+ * @returns what the machine was, unless it was revoked already
  * @throws MeridianError CONFIG_INVALID unless this is the first machine; INVALID_ARGUMENT for the name
  */
 export async function revokeMachine(state: string, name: string | undefined): Promise<Member['kind'] | undefined> {
@@ -81,13 +83,18 @@ export async function revokeMachine(state: string, name: string | undefined): Pr
   const roster = await checkFirstMachine(dir)
   if (roster === undefined) throw invalid(`no machine has enrolled at ${dir}: run the command on the first machine`)
   const others = roster.machines.map((each) => each.name).filter((each) => each !== roster.first)
-  if (name !== undefined && !others.includes(name)) {
+  const revoked = roster.revocation?.machines ?? []
+  if (name !== undefined && !others.includes(name) && !revoked.includes(name)) {
     const known = others.length === 0 ? 'there is none' : `there are: ${others.join(', ')}`
     throw new MeridianError('INVALID_ARGUMENT', `no other machine has enrolled as ${JSON.stringify(name)}; ${known}`)
   }
   // With the token that it has used, the machine could enroll again.
   await pruneTokens(dir, Infinity)
-  if (name === undefined) return undefined
-  await writeRoster(dir, { ...roster, machines: roster.machines.filter((each) => each.name !== name) })
+  if (name === undefined || !others.includes(name)) return undefined
+  // A next root has signed nothing yet.
+  const { previous, current } = await readRoots(dir)
+  const roots = [previous ?? current, current].map(sha256)
+  const revocation = { ...roster.revocation, machines: [...new Set([...revoked, name])], roots }
+  await writeRoster(dir, { ...roster, machines: roster.machines.filter((each) => each.name !== name), revocation })
   return memberNamed(roster, name)?.kind
 }

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
-import { cp, rename, writeFile } from 'node:fs/promises'
+import { cp, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { waitFor } from '@meridian/testkit'
 import { certificatesIn, isTrusted } from '@meridian/topology'
@@ -21,7 +21,8 @@ import { keeperProblem } from './keeper-note.ts'
 import { askMachine } from './others.ts'
 import { renewMachine } from './renewal.ts'
 import { Reports } from './reports.ts'
-import { machineKey, nameOf, readRoster } from './roster.ts'
+import { untilRevoked } from './revocation.ts'
+import { machineKey, nameOf, readRoots, readRoster } from './roster.ts'
 import { pemsSchema, Requests } from './signing.ts'
 
 const PROCESSES = {
@@ -137,7 +138,9 @@ it('gives a machine only its own identities, whatever it asks for or writes into
   await expect(asks(witness, at, 'certificates', PROCESSES.witness)).rejects.toThrow('is reserved')
   cluster.topology = whole
 
+  await host.start()
   expect(await revokeMachine(first.state, 'us-west')).toBe('witness')
+  expect(await untilRevoked(first.state, 120_000, new AbortController().signal, () => {})).toBeUndefined()
   await waitFor('eu-west to know it', async () => (await readRoster(europe.dir))?.machines.length === 3)
   pass(2 * LIFE_MS)
   await expect(witness.renew()).rejects.toThrow(/us-east.h1 does not know the key.*eu-west.h1 does not know the key/)
@@ -191,17 +194,27 @@ it('the first machine names a keeper that does not call', async () => {
   expect(line).toContain('the keeper of us-west has not called')
 })
 
-slow('after the theft of a server, a new root reaches all other machines, and not the thief', async () => {
+it('after a revocation, the keepers bring a new root to all other machines, and not to the thief', async () => {
   await using cluster = await KeptCluster.start()
   const { first } = cluster
   const { host, europe, witness } = await cluster.grow()
   await expect(addRoot(europe.dir, Date.now())).rejects.toThrow('run the command on us-east/h1')
-  expect(await revokeMachine(first.state, 'eu-west/h1')).toBe('server')
+  const left = (limitMs: number) => untilRevoked(first.state, limitMs, new AbortController().signal, () => {})
   await host.stop()
-  await addRoot(first.dir, Date.now())
-  await expect(switchRoot(first.dir, Date.now())).rejects.toThrow(/has not reached .*us-east\/h2/)
+  await rename(join(first.dir, 'root.key'), join(first.state, 'offline'))
+  await issueCerts(first.dir, cluster.whole, 'us-east', { nowMs: Date.now(), lifeMs: LIFE_MS })
+  expect(await revokeMachine(first.state, 'eu-west/h1')).toBe('server')
+
+  // It locks nobody else out.
+  expect(await left(60_000)).toEqual({ isStopped: true, text: expect.stringContaining('would end the copies of') })
+  await rm(join(first.dir, 'issued'), { recursive: true })
+  await shows(first, PROCESSES.first, 'eu-west/h1 still has access: without root.key')
+  expect((await readRoots(first.dir)).next).toBeUndefined()
+  await rename(join(first.state, 'offline'), join(first.dir, 'root.key'))
+  await waitFor('only the host', async () => (await left(0))?.text.endsWith('to all machines; waiting for us-east/h2'))
+  await revokeMachine(first.state, 'eu-west/h1')
   await host.start()
-  await finishRotation(first)
+  expect(await left(120_000)).toBeUndefined()
   const others: [TestMachine, string][] = [
     [first, PROCESSES.first],
     [host, PROCESSES.host],

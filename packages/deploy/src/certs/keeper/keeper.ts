@@ -20,6 +20,7 @@ import { admitKeeper } from './renewal-port.ts'
 import { renewDue, textOf } from './renewal.ts'
 import { PROBLEM_CHARS_MAX, Reports, rootsDigest } from './reports.ts'
 import type { Report } from './reports.ts'
+import { reloadInTurn, RevocationLead } from './revocation.ts'
 import { certsOf, machineKey, memberNamed, nameOf, readRoots, readRoster } from './roster.ts'
 import type { MachineId } from './roster.ts'
 import { JOIN_PORT_NAME, pinnedRoot, pruneTokens } from './tokens.ts'
@@ -30,6 +31,8 @@ const LOOK_MS = 1000
 const ROUND_MS_MAX = 20_000
 /** So many rounds may be missed, by a restart for example, before that is a problem. */
 const ROUNDS_MISSED = 15
+/** During a revocation, in looks: how long a step takes to reach all processes, and how long a running keeper may be silent. */
+const REVOCATION_LOOKS = { settle: 10, silence: 30 }
 
 export interface KeeperOptions {
   readonly state: string
@@ -72,6 +75,9 @@ class Keeper implements AsyncDisposable {
   #followFailures: readonly unknown[] = []
   #followedMs = performance.now()
   #told = ''
+  readonly #lead: RevocationLead
+  /** Whether the last look has found a revocation. Then each look begins a round, and so does the first after its end. */
+  #isRevoking = false
 
   constructor(options: KeeperOptions) {
     this.#options = {
@@ -80,6 +86,7 @@ class Keeper implements AsyncDisposable {
     }
     this.#dir = certsOf(options.state)
     this.#name = nameOf(options.machine)
+    this.#lead = new RevocationLead(REVOCATION_LOOKS.settle * this.#lookMs)
   }
 
   async start(): Promise<void> {
@@ -89,7 +96,11 @@ class Keeper implements AsyncDisposable {
     let last = { atMs: -Infinity, changedMs: NaN }
     const roundIfDue = async (): Promise<void> => {
       const { mtimeMs: changedMs = 0 } = (await stat(topologyFile).catch(() => undefined)) ?? {}
-      if (changedMs === last.changedMs && performance.now() - last.atMs < (everyMs ?? this.#roundMs)) return
+      // A damaged roster is told by the next round.
+      const isRevoking = (await readRoster(this.#dir).catch(() => undefined))?.revocation !== undefined
+      const isUrgent = isRevoking || this.#isRevoking || changedMs !== last.changedMs
+      this.#isRevoking = isRevoking
+      if (!isUrgent && performance.now() - last.atMs < (everyMs ?? this.#roundMs)) return
       last = { atMs: performance.now(), changedMs }
       await this.#round().catch((error: unknown) => this.#tell([messageOf(error)]))
     }
@@ -105,6 +116,10 @@ class Keeper implements AsyncDisposable {
     this.#ports.clear()
   }
 
+  get #lookMs(): number {
+    return this.#options.everyMs ?? LOOK_MS
+  }
+
   get #roundMs(): number {
     return this.#topology === undefined ? LOOK_MS : Math.min(ROUND_MS_MAX, Math.round(lifeMsOf(this.#topology) / 20))
   }
@@ -113,7 +128,7 @@ class Keeper implements AsyncDisposable {
     const { signal } = this.#ended
     while (!signal.aborted) {
       await work()
-      await systemClock.sleep(this.#options.everyMs ?? LOOK_MS, signal).catch(() => {})
+      await systemClock.sleep(this.#lookMs, signal).catch(() => {})
     }
   }
 
@@ -138,6 +153,7 @@ class Keeper implements AsyncDisposable {
     failures.push(...this.#followFailures)
     const roots = await readRoots(dir)
     const round = await renewDue(keeping)
+    await reloadInTurn(keeping, this.#ended.signal).catch((error: unknown) => failures.push(error))
     if (this.#ended.signal.aborted) return
     const own = textOf([...round.failures, ...failures])
     this.#report = {
@@ -177,7 +193,10 @@ class Keeper implements AsyncDisposable {
     )
     const { untilMs } = readFacts((await readRoots(this.#dir)).current, this.#dir)
     const rootEnds = `the root expires at ${timeText(untilMs)}: replace it, beginning with: meridian certs root add`
+    const isHeard = (name: string): boolean => this.#reports.hasCalled(name, REVOCATION_LOOKS.silence * this.#lookMs)
+    const revocation = await this.#lead.advance(this.#dir, isHeard)
     return [
+      ...(revocation === undefined ? [] : [revocation]),
       ...this.#reports.problems(others, patienceMs),
       ...(untilMs - Date.now() < AUTHORITY_LIFE_MS ? [rootEnds] : []),
     ]

@@ -127,7 +127,7 @@ export const renewDue = (keeping: Keeping): Promise<Round> =>
     const behind = failures.length === 0 ? [] : await Promise.all(wanted.map((each) => isBehind(dir, each, roots)))
     if (roster !== undefined)
       failures.push(...(await keepApplicationTrust(dir, placeOf(topology, keeping.name), Date.now())))
-    const hasRoots = !behind.includes(true) && (roster === undefined || (await etcdHasNextRoot(keeping)))
+    const hasRoots = !behind.includes(true) && (roster === undefined || (await etcdHasRoots(keeping, roster)))
     return { failures, isUsable: !states.includes('unusable'), hasRoots, serverFolders }
   })
 
@@ -158,9 +158,9 @@ async function storeRoots(folder: string, roots: string): Promise<void> {
   if ((await readIfThere(file)) !== roots) await writeTogether([[file, roots]])
 }
 
-/** Whether the etcd members of this machine would accept certificates of the next root. It is true if there is no next root. */
-async function etcdHasNextRoot({ dir, topology, name }: Keeping): Promise<boolean> {
-  if ((await readRoots(dir)).next === undefined) return true
+/** Whether the etcd members of this machine have read its roots. That matters only for a next root, and during a revocation. */
+async function etcdHasRoots({ dir, topology, name }: Keeping, { revocation }: Roster): Promise<boolean> {
+  if (revocation === undefined && (await readRoots(dir)).next === undefined) return true
   const states = await Promise.allSettled(ownMembers(topology, name).map((member) => rootsState(member)))
   return states.every((each) => each.status === 'fulfilled' && each.value !== 'outdated')
 }

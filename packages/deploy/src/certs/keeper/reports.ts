@@ -25,7 +25,7 @@ export const rootsDigest = ({ previous, current, next }: Roots): string =>
   sha256(JSON.stringify([previous, current, next]))
 
 export class Reports {
-  readonly #last = new Map<string, Report & { readonly atMs: number }>()
+  readonly #last = new Map<string, Report & { readonly atMs: number; readonly isSilent?: true }>()
 
   add(name: string, report: Report): void {
     this.#last.set(name, { ...report, atMs: performance.now() })
@@ -35,10 +35,16 @@ export class Reports {
     this.#last.clear()
   }
 
+  hasCalled(name: string, withinMs: number): boolean {
+    const last = this.#last.get(name)
+    return last?.isSilent !== true && performance.now() - (last?.atMs ?? -Infinity) <= withinMs
+  }
+
   /** A line for each of these machines whose keeper fails or is silent. Silence counts from the first question. */
   problems(names: readonly string[], patienceMs: number): string[] {
     return names.flatMap((name) => {
-      if (!this.#last.has(name)) this.add(name, { roots: '', problem: '' })
+      if (!this.#last.has(name))
+        this.#last.set(name, { roots: '', problem: '', atMs: performance.now(), isSilent: true })
       const { atMs = 0, problem = '' } = this.#last.get(name) ?? {}
       if (performance.now() - atMs <= patienceMs) return problem === '' ? [] : `${name}: ${visibleText(problem)}`
       return `the keeper of ${name} has not called for over ${formatDuration(patienceMs)}: start it, or open its way to this machine`

@@ -38,7 +38,19 @@ const memberSchema = z.object({
   /** What its token allowed. The topology cannot add to it, because every voter can change that. Only a `server` gets CAs. */
   kind: z.enum(['server', 'host', 'witness']),
 })
-const rosterSchema = z.object({ first: z.string(), machines: z.array(memberSchema) })
+/** Revoked machines that still have access. See `revocation.ts`. */
+const revocationSchema = z.object({
+  machines: z.array(z.string()),
+  /** The `sha256` of each root under which they may have certificates. */
+  roots: z.array(z.string()),
+  /** The machine that may restart its etcd members. */
+  turn: z.string().optional(),
+})
+const rosterSchema = z.object({
+  first: z.string(),
+  machines: z.array(memberSchema),
+  revocation: revocationSchema.optional(),
+})
 const rootsSchema = z.object({
   previous: z.string().optional(),
   current: z.string(),
@@ -49,6 +61,7 @@ const rootsSchema = z.object({
 export const trustSchema = z.object({ roster: rosterSchema, roots: rootsSchema })
 
 export type Member = z.output<typeof memberSchema>
+export type Revocation = z.output<typeof revocationSchema>
 export type Roster = z.output<typeof rosterSchema>
 export type Roots = z.output<typeof rootsSchema>
 export type Trust = z.output<typeof trustSchema>
@@ -116,9 +129,9 @@ export const memberNamed = ({ machines }: Roster, name: string): Member | undefi
   machines.find((each) => each.name === name)
 
 /** Replaces those that have its name or its key. */
-export const withMember = ({ first, machines }: Roster, member: Member): Roster => ({
-  first,
-  machines: [...machines.filter(({ name, key }) => name !== member.name && key !== member.key), member],
+export const withMember = (roster: Roster, member: Member): Roster => ({
+  ...roster,
+  machines: [...roster.machines.filter(({ name, key }) => name !== member.name && key !== member.key), member],
 })
 
 export async function isFirstMachine(dir: string, roster: Roster): Promise<boolean> {
