@@ -1,6 +1,8 @@
 import { execFile } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { parseAddress, value, withDatabase } from '@meridian/postgres'
 import { startPostgres } from '@meridian/postgres/testing'
 import { freeBasePort, tempDir, waitFor } from '@meridian/testkit'
 import { expect, it } from 'vitest'
@@ -35,6 +37,13 @@ it('runs the lab on a copy of a database that it only reads, and starts again wi
     const agrees = async (): Promise<boolean> =>
       (await meridianProcess(data, 'postgres', 'verify', 'my-studio')).code === 0
     await waitFor('all standbys have the same rows', agrees, { timeoutMs: 120_000, everyMs: 1_000 })
+    const encrypted = `select string_agg(distinct backend_type || ' ' || ssl, ', ') from pg_stat_ssl join pg_stat_activity using (pid)`
+    const port = (await readFile(join(data, 'state/eu-west/postgres/data/postmaster.pid'), 'utf8')).split('\n')[3]
+    const url = `postgres://postgres@127.0.0.1:${port}/my-studio?sslmode=require&password_file=${data}/postgres/password`
+    await withDatabase(parseAddress(url), async (db) => {
+      expect(await value(db, encrypted)).toBe('client backend true, walsender true')
+      expect(await value(db, `select bool_and(subconninfo ~ 'verify-full') from pg_subscription`)).toBe(true)
+    })
   }
   const other = await meridianProcess(data, 'up', ...flags, '--from', 'postgres://me@localhost/other')
   expect(other.err).toMatch(/has a copy of .*my_studio; use --fresh/)

@@ -2,12 +2,14 @@ import { join, resolve } from 'node:path'
 
 import { labPortBase, splitHostPort } from '@meridian/deploy'
 import type { PortUse, ProcessConfig, Topology, TopologyDatabase, TopologyRegion } from '@meridian/deploy'
+import { TLS_FILES } from '@meridian/loop'
 import type { Database, DatabaseAddress, KeyType, PostgresPrograms, Tables } from '@meridian/postgres'
 import { parseAddress } from '@meridian/postgres'
 import { poolName } from '@meridian/topology'
 
 import type { Forward } from '../lab-ports.ts'
 import { wanHost } from '../wan-name.ts'
+import { worldPaths } from './world-folder.ts'
 import type { WorldDatabase } from './world.ts'
 
 /** The databases of a world. Their name, and that of their pool, is the keyspace. */
@@ -70,19 +72,37 @@ export const databasePort = ({ basePort }: Topology, { slot }: TopologyRegion): 
 const forwardPort = ({ basePort }: Topology, source: TopologyRegion, target: TopologyRegion): number =>
   labPortBase(basePort) + OFFSET.forward + source.slot * SLOTS + target.slot
 
+/** In the data folder of a server, which is where its streams look for a relative path. */
+export const SERVER_ROOT_FILE = 'root.crt'
+
+/** Every user of the machine can redirect a link, so the databases of a copy, which has real rows, prove who they are. */
+export const hasVerifiedTls = ({ tls }: Topology, postgres: LabPostgres): boolean =>
+  tls !== undefined && 'fill' in postgres
+
+/** The folder of the certificate of all databases. */
+export const databaseCertificate = (dataDir: string): string => resolve(worldPaths(dataDir).certs, 'issued', 'postgres')
+
 /** PostgreSQL has no proxy support, so each other region reaches the database through a forward over its link. */
 export function labDatabase(
   world: Topology,
   region: TopologyRegion,
-  { tables: { keyspace }, synchronous = false }: LabPostgres,
+  postgres: LabPostgres,
   dataDir: string,
 ): TopologyDatabase {
+  const {
+    tables: { keyspace },
+    synchronous = false,
+  } = postgres
+  const roots = encodeURIComponent(join(databaseCertificate(dataDir), TLS_FILES.ca))
+  const tls = hasVerifiedTls(world, postgres)
+    ? `&sslmode=verify-full&sslrootcert=${roots}&stream_sslrootcert=${SERVER_ROOT_FILE}`
+    : ''
   const passwordFile = encodeURIComponent(secretFiles(dataDir).password)
   const others = world.regions.filter(({ id }) => id !== region.id)
   return {
     ...(synchronous && { synchronousStandby: others.find(({ witness }) => !witness)?.id }),
     pool: poolName(keyspace),
-    url: `postgres://meridian@${LOOPBACK}:${databasePort(world, region)}/${keyspace}?password_file=${passwordFile}`,
+    url: `postgres://meridian@${LOOPBACK}:${databasePort(world, region)}/${keyspace}?password_file=${passwordFile}${tls}`,
     forwards: Object.fromEntries(
       others.map((source) => [source.id, `${LOOPBACK}:${forwardPort(world, source, region)}`]),
     ),

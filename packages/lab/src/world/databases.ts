@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 
 import { logFolder, PRIVATE_FILE, privateFolder, replaceFile } from '@meridian/deploy'
 import type { Supervisor, Topology } from '@meridian/deploy'
+import { readPems } from '@meridian/loop'
 import {
   agentGrants,
   CLAIMS_ON,
@@ -32,9 +33,18 @@ import { scramSecret } from '@meridian/postgres/adopt'
 import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
 import { MeridianError } from '@meridian/topology'
 
-import { databasePort, databaseProcess, regionsWithDatabase, secretFiles } from './database-plan.ts'
+import {
+  databaseCertificate,
+  databasePort,
+  databaseProcess,
+  hasVerifiedTls,
+  regionsWithDatabase,
+  secretFiles,
+  SERVER_ROOT_FILE,
+} from './database-plan.ts'
 import type { LabPostgres, WorldPostgres } from './database-plan.ts'
 import type { Steps } from './progress.ts'
+import { issueForDatabases } from './world-certificates.ts'
 import { worldPaths } from './world-folder.ts'
 import type { WorldProcessSpec } from './world-processes.ts'
 
@@ -61,14 +71,19 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
     await privateFolder(dirname(secretFiles(dataDir).password))
     if ('begin' in postgres) await postgres.begin()
     const password = await worldPassword(dataDir)
+    const tlsFiles = hasVerifiedTls(topology, postgres) ? await issueTlsFiles(dataDir, topology) : undefined
     const starts = regionsWithDatabase(topology).map(async (region, position): Promise<WorldProcessSpec> => {
       const state = worldPaths(dataDir).state(region.id)
       const folder = join(state, 'postgres')
       const address = parseAddress(region.postgres?.[0]?.url ?? '')
       const superuser = { ...address, user: 'postgres', database: 'postgres' }
       await createServerData(programs, folder, password)
-      const text = serverSettings(programs, databasePort(topology, region), settings)
-      await serverFile(join(folder, 'data/postgresql.conf'), text)
+      const text = serverSettings(programs, databasePort(topology, region), {
+        ...settings,
+        ...(tlsFiles && { ssl: 'on' }),
+      })
+      for (const [name, content] of Object.entries({ ...tlsFiles, 'postgresql.conf': text }))
+        await serverFile(join(folder, 'data', name), content)
       const spec = {
         name: databaseProcess(region.id),
         ...serverCommand(join(programs.bin, 'postgres'), folder),
@@ -95,6 +110,14 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
     for (const address of addresses) await withDatabase({ ...address, user: 'postgres' }, grantRights)
     return { result, text: `${result.length} databases of PostgreSQL ${programs.major} have the fence` }
   })
+}
+
+/** The files of a data folder by which its server proves who it is, and its streams check the others. */
+async function issueTlsFiles(dataDir: string, topology: Topology): Promise<Record<string, string>> {
+  const folder = databaseCertificate(dataDir)
+  await issueForDatabases(worldPaths(dataDir).certs, topology, regionsWithDatabase(topology)[0]?.id ?? '', folder)
+  const { cert, key, ca } = await readPems(folder)
+  return { 'server.crt': String(cert), 'server.key': String(key), [SERVER_ROOT_FILE]: String(ca) }
 }
 
 /** Only the major version that made the databases can open them. */

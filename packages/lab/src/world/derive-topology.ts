@@ -59,7 +59,9 @@ export function deriveTopology(topology: Topology, shape: WorldShape): Topology 
       // The databases that the topology names are on other machines too.
       nodes: postgres === undefined ? (region.nodes || NODES) + Number(at === 0 && shape.spareNode === true) : 0,
       postgres:
-        postgres && !region.witness ? [labDatabase({ ...world, basePort }, region, postgres, dataDir)] : undefined,
+        postgres && !region.witness
+          ? [labDatabase({ ...world, basePort, tls: shape.certificates }, region, postgres, dataDir)]
+          : undefined,
       hosts: [],
       address: wanHost(region.id),
       listen: LOOPBACK,

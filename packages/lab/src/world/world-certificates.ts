@@ -11,6 +11,17 @@ const LIFE_MS = 365 * 24 * 3_600_000
 /** `tls.folder` of a world whose certificates are below `dir`. */
 export const certificatesIn = (dir: string): string => join(dir, 'issued', '{process}')
 
+/** Issues the certificate of a world's databases. As a client of the control plane, it has no role. */
+export async function issueForDatabases(
+  dir: string,
+  topology: Topology,
+  region: string,
+  folder: string,
+): Promise<void> {
+  const subject = { region, name: 'postgres', hosts: LOOPBACK_HOSTS }
+  await issueClient(dir, topology, subject, { nowMs: Date.now(), lifeMs: LIFE_MS }, folder)
+}
+
 /**
  * Issues a certificate for each process of a world, and one for clients on this machine. Undefined if the world does not use
  * TLS.
