@@ -1,3 +1,4 @@
+import { firstOf } from '@meridian/topology'
 import { candidates, fixedRegion, unknownRtts } from './candidates.ts'
 import type { Candidate, PlacementWorld } from './candidates.ts'
 
@@ -237,10 +238,7 @@ const seconds = (value: number): string => `${Math.ceil(value / 1000)} s`
 
 const PAIRS_SHOWN_MAX = 4
 
-function listed(pairs: readonly string[]): string {
-  const shown = pairs.slice(0, PAIRS_SHOWN_MAX).join(', ')
-  return pairs.length > PAIRS_SHOWN_MAX ? `${shown} and ${pairs.length - PAIRS_SHOWN_MAX} more` : shown
-}
+const listed = (pairs: readonly string[]): string => firstOf(pairs, PAIRS_SHOWN_MAX)
 
 const obstacles = (all: readonly Candidate[], leader: string): string =>
   all

@@ -58,6 +58,8 @@ export { inForceText, parseInForce } from './parameters/value-in-force.ts'
 export type { ValueInForce } from './parameters/value-in-force.ts'
 export { formatByteSize, parseByteSize } from './text/byte-size.ts'
 export { counted, formatMs } from './text/figures.ts'
+/** @internal */
+export { firstOf } from './text/figures.ts'
 export { loadPolicyOf, MERGE_BYTES_MAX } from './ranges/load-policy.ts'
 export type { LoadPolicy } from './ranges/load-policy.ts'
 export { GlobalMap } from './ranges/global-map.ts'

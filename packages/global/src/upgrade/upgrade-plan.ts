@@ -1,4 +1,4 @@
-import { MeridianError, nodeRelease, reportedRelease } from '@meridian/topology'
+import { firstOf, MeridianError, nodeRelease, reportedRelease } from '@meridian/topology'
 import type { NodeRecord, RegionId, RegionRecord, ReportedRelease } from '@meridian/topology'
 
 /** A registered process, running or not, and the release that it last reported. */
@@ -39,13 +39,10 @@ export function nextClusterVersion(clusterVersion: number, processes: readonly R
   const newest = Math.max(...processes.map(({ format }) => format))
   if (newest <= clusterVersion) return clusterVersion
   const older = processes.filter(({ format }) => format <= clusterVersion)
-  const names = older
-    .slice(0, NAMED_MAX)
-    .map(({ region, kind, name, version }) => `${kind} ${name} of ${region} (${version})`)
-  const others = older.length > NAMED_MAX ? ` and ${older.length - NAMED_MAX} more` : ''
+  const names = older.map(({ region, kind, name, version }) => `${kind} ${name} of ${region} (${version})`)
   throw new MeridianError(
     'VERSION_MISMATCH',
-    `The cluster version stays ${clusterVersion}. These processes write no newer format: ${names.join(', ')}${others}. ` +
+    `The cluster version stays ${clusterVersion}. These processes write no newer format: ${firstOf(names, NAMED_MAX)}. ` +
       'Start the new version there, or take the node out with `meridian node decommission`.',
   )
 }

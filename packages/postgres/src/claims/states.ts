@@ -1,3 +1,4 @@
+import { firstOf } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteText } from '../db/quoting.ts'
@@ -68,11 +69,10 @@ const NAMES_MAX = 3
 export function unprotectedLines(states: readonly ClaimState[], isDecided: boolean, keyspace: string): string[] {
   const open = states.filter(({ state }) => state === 'unprotected' || (state === 'off' && !isDecided))
   return [...Map.groupBy(open, ({ reason }) => reason)].map(([reason, some]) => {
-    const names = some.slice(0, NAMES_MAX).map(({ index }) => index)
-    const more = some.length > NAMES_MAX ? ` and ${some.length - NAMES_MAX} more` : ''
+    const names = some.map(({ index }) => index)
     const command = `meridian postgres claims ${keyspace}`
     const remedy =
       reason === null ? `. Prevent that: ${command} --on` : `: ${reason}. To accept that: ${command} --exempt INDEX`
-    return `two regions can accept the same value in the unique index ${names.join(', ')}${more}${remedy}`
+    return `two regions can accept the same value in the unique index ${firstOf(names, NAMES_MAX)}${remedy}`
   })
 }

@@ -1,4 +1,4 @@
-import { counted, formatTenant, getOrInsert, messageOf } from '@meridian/topology'
+import { counted, firstOf, formatTenant, getOrInsert, messageOf } from '@meridian/topology'
 import pg from 'pg'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
@@ -167,10 +167,8 @@ export class Completer {
     const names = heldTenants(keyType, [...new Set(halves.flatMap(({ closes }) => closes))]).map((tenant) =>
       tenant === null ? 'all' : formatTenant(tenant),
     )
-    const shown =
-      names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '')
     return [
-      `closed tenants: ${shown}. A takeover has lost the global rows of ${counted(halves.length, 'transaction')} on which they ` +
+      `closed tenants: ${firstOf(names, NAMES_MAX)}. A takeover has lost the global rows of ${counted(halves.length, 'transaction')} on which they ` +
         `depend. The agent can repeat none (${reasons.join('; ')}). Review them with \`meridian quarantine list ${keyspace} --sql\`. ` +
         `Run each at the home as the agent's role, or repair its tenants. Then run \`meridian quarantine drop ${keyspace}\``,
     ]

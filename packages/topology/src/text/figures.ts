@@ -3,6 +3,10 @@ export function counted(count: number | bigint, noun: string, plural = `${noun}s
   return `${count} ${Number(count) === 1 ? noun : plural}`
 }
 
+/** `a, b and 3 more`, for messages. */
+export const firstOf = (names: readonly string[], count: number): string =>
+  names.slice(0, count).join(', ') + (names.length > count ? ` and ${names.length - count} more` : '')
+
 /** For people: `950 ms`, `7.9 s`, `3.2 min`, `78.5 h`. */
 export function formatMs(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)} ms`

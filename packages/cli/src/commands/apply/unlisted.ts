@@ -1,5 +1,5 @@
 import type { Desired } from '@meridian/deploy/desired'
-import { asIntegerKey, formatPlace } from '@meridian/topology'
+import { asIntegerKey, firstOf, formatPlace } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor } from '@meridian/topology'
 
 const NAMED_MAX = 3
@@ -23,9 +23,9 @@ export function unlistedIn({ keyspaces }: Desired, ranges: readonly RangeDescrip
     const starts = new Set(entries.map(({ start }) => (own[0]?.integerKeys ? asIntegerKey(start) : start)))
     const others = own.filter(({ start, cutFor }) => !starts.has(start) && cutFor === undefined)
     if (others.length === 0) continue
-    const named = others.slice(0, NAMED_MAX).map(formatPlace)
-    const more = others.length > NAMED_MAX ? ` and ${others.length - NAMED_MAX} more` : ''
-    unlisted.bounds.push(`the split at ${named.join(', ')}${more}; meridian range merge undoes a split`)
+    unlisted.bounds.push(
+      `the split at ${firstOf(others.map(formatPlace), NAMED_MAX)}; meridian range merge undoes a split`,
+    )
   }
   return unlisted
 }

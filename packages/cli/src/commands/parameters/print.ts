@@ -1,4 +1,5 @@
 import type { ParameterChange, ParameterSet, ParameterTarget, ParameterVersion, Rollout } from '@meridian/protocol'
+import { firstOf } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 import { isUnderWay } from '../rollout/print.ts'
 import { tableLines } from '../../print/table.ts'
@@ -121,8 +122,8 @@ const NAMES_MAX = 5
 
 function namesOf(some: readonly ParameterTarget[], all: readonly ParameterTarget[]): string {
   if (some.length === all.length && all.length > 1) return 'all targets'
-  const names = some.slice(0, NAMES_MAX).map(({ target }) => printable(target))
-  return names.join(', ') + (some.length > NAMES_MAX ? ` and ${some.length - NAMES_MAX} more` : '')
+  const names = some.map(({ target }) => printable(target))
+  return firstOf(names, NAMES_MAX)
 }
 
 export interface Finding {

@@ -1,4 +1,4 @@
-import { formatTenant } from '@meridian/topology'
+import { firstOf, formatTenant } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 import type { WholeTransaction } from './whole-transactions.ts'
@@ -31,8 +31,7 @@ const tenantsText = ({ tenants, closes }: WholeTransaction): string =>
 
 export function namesText(tenants: WholeTransaction['tenants']): string {
   const names = tenants.map((each) => (each === null ? '(not known)' : formatTenant(each) || '(global rows)'))
-  const more = names.length > TENANTS_SHOWN ? ` and ${names.length - TENANTS_SHOWN} more` : ''
-  return names.slice(0, TENANTS_SHOWN).join(', ') + more
+  return firstOf(names, TENANTS_SHOWN)
 }
 
 export const wholeLines = (transactions: readonly WholeTransaction[], layout: Layout): string[] =>

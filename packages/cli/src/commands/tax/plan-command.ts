@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { MeridianError } from '@meridian/topology'
+import { firstOf, MeridianError } from '@meridian/topology'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { REGIONS } from '../../paths.ts'
@@ -68,8 +68,7 @@ export function addTaxPlanCommand(program: Command): void {
       if (options.matrix !== undefined) terminal.note(`${table.file}: ${table.summary}`)
       if (left.length > 0) {
         const names = table.regions.filter(({ id }) => left.includes(id)).map(({ name }) => name)
-        const more = names.length > NAMES_TOLD ? ` and ${names.length - NAMES_TOLD} more` : ''
-        terminal.note(`left out because round trips are missing: ${names.slice(0, NAMES_TOLD).join(', ')}${more}`)
+        terminal.note(`left out because round trips are missing: ${firstOf(names, NAMES_TOLD)}`)
       }
       terminal.show(
         () => planJson(answer),

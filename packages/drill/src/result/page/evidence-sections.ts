@@ -1,7 +1,7 @@
 import type { Verdict } from '@meridian/history/checkers'
 import { markup, table } from '@meridian/tax/page'
 import type { Markup, MarkupPart } from '@meridian/tax/page'
-import { shellWord } from '@meridian/topology'
+import { firstOf, shellWord } from '@meridian/topology'
 import type { DrillResult, StepResult } from '../drill-result.ts'
 import { baselineWarnings, changeText, countText, sentence, timeText } from '../words.ts'
 import { atText, figures, longSection, mark, note, section, words } from './parts.ts'
@@ -12,9 +12,8 @@ const CHANGES_SHOWN = 30
 export function faultsSection({ faults }: DrillResult): Markup | null {
   if (faults.length === 0) return null
   const rows = faults.map(({ says, hit, fromMs, toMs, bit, signs }) => {
-    const more = hit.length > HIT_SHOWN ? ` and ${hit.length - HIT_SHOWN} more` : ''
     return [
-      markup`<div class="half">${says}<br>${atText(fromMs)} to ${atText(toMs)}<small>${hit.slice(0, HIT_SHOWN).join(', ')}${more}</small></div>`,
+      markup`<div class="half">${says}<br>${atText(fromMs)} to ${atText(toMs)}<small>${firstOf(hit, HIT_SHOWN)}</small></div>`,
       bit ? signs.map((sign) => markup`<div>${sentence(sign)}</div>`) : mark('void', 'nothing'),
     ]
   })

@@ -1,4 +1,4 @@
-import { MeridianError } from '@meridian/topology'
+import { firstOf, MeridianError } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
@@ -262,9 +262,7 @@ function otherTables(
   { shared, local = [] }: Tables,
   unlisted: Tables['shared'],
 ): Finding[] {
-  const names = (list: Tables['shared']): string =>
-    list.slice(0, NAMES_MAX).map(formatTable).join(', ') +
-    (list.length > NAMES_MAX ? ` and ${list.length - NAMES_MAX} more` : '')
+  const names = (list: Tables['shared']): string => firstOf(list.map(formatTable), NAMES_MAX)
   return [
     ...[...shared, ...local].map((table) => findTable(relations, table)).filter((each) => 'severity' in each),
     ...(shared.length === 0

@@ -1,3 +1,4 @@
+import { firstOf } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable } from '../../db/quoting.ts'
@@ -50,9 +51,8 @@ export async function whyRowsStayBehind(db: Database): Promise<string | undefine
   const values = [all.map(({ schema }) => schema), all.map(({ name }) => name)]
   const names = (await rows<QualifiedName>(db, OF_TENANTS, values)).map(formatTable)
   if (names.length === 0) return undefined
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
   return (
-    `rows of tenants would stay behind in ${names.slice(0, NAMES_MAX).join(', ')}${more}, which the tables file does not list. ` +
+    `rows of tenants would stay behind in ${firstOf(names, NAMES_MAX)}, which the tables file does not list. ` +
     'List each under tables, or under local to leave its rows, and run `meridian postgres install`'
   )
 }

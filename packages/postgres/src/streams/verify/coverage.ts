@@ -1,4 +1,4 @@
-import { getOrInsert } from '@meridian/topology'
+import { firstOf, getOrInsert } from '@meridian/topology'
 import type { KeyRange, ShardId } from '@meridian/topology'
 import { holds, keysOf, overlapping, within } from '../../db/key-sets.ts'
 import { steadyPublication } from '../../stored/names.ts'
@@ -36,8 +36,7 @@ const NAMED_MAX = 3
 
 /** Names the first few shards, and counts the rest. */
 export function shardsText(ids: readonly ShardId[]): string {
-  const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : ''
-  return `shard${ids.length > 1 ? 's' : ''} ${ids.slice(0, NAMED_MAX).join(', ')}${more}`
+  return `shard${ids.length > 1 ? 's' : ''} ${firstOf(ids, NAMED_MAX)}`
 }
 
 export function coverageOf(shards: readonly OwnedShard[], owner: Holdings, standby: Holdings): Coverage {

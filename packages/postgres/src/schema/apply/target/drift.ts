@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { firstOf } from '@meridian/topology'
 import type { DatabaseAddress } from '../../../db/address.ts'
 import { rows, value, withDatabase } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
@@ -59,8 +60,5 @@ export function differing(a: TableDigests, b: TableDigests): string | undefined 
   const names = Object.keys({ ...a, ...b })
     .filter((name) => a[name] !== b[name])
     .toSorted()
-  if (names.length === 0) return undefined
-  return (
-    names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '')
-  )
+  return names.length === 0 ? undefined : firstOf(names, NAMES_MAX)
 }
