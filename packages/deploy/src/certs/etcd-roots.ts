@@ -20,7 +20,7 @@ const ANSWER_MS_MAX = 5000
 const RESTART = { clock: systemClock, everyMs: 500, limitMs: 90_000 }
 
 /** An etcd member of this machine. `clients` and `peers` are the `host:port` at which this machine reaches it. */
-interface OwnMember extends Pick<TlsProcess, 'name' | 'folder'> {
+export interface OwnMember extends Pick<TlsProcess, 'name' | 'folder'> {
   readonly clients: string
   readonly peers: string
 }

@@ -9,10 +9,11 @@ import { pollUntil, systemClock } from '@meridian/loop'
 import { ROOTS } from '../authorities.ts'
 import { issuedFiles } from '../certs-folder.ts'
 import { ownMembers, restartMember, rootsState } from '../etcd-roots.ts'
+import type { OwnMember } from '../etcd-roots.ts'
 import { addRoot, retireRoot, switchRoot } from '../root-rotation.ts'
 import type { Keeping } from './others.ts'
 import { machinesBehind, rootsDigest } from './reports.ts'
-import { certsOf, lockRoster, readRoots, readRoster, sha256, writeRoster } from './roster.ts'
+import { certsOf, lockRoster, readRoots, readRoster, rootsIn, sha256, writeRoster } from './roster.ts'
 import type { Revocation, Roots } from './roster.ts'
 import { inTurn } from './signing.ts'
 
@@ -101,7 +102,7 @@ export class RevocationLead {
     const mayRestart = isFree && roster.machines.every(({ name }) => isHeard(name))
     const turn = behind.find((name) => name === revocation.turn) ?? (mayRestart ? behind[0] : undefined)
     const hasSettled = this.#hasSettled(behind.length === 0 ? rootsDigest(roots) : undefined)
-    const isDue = step === 'add' ? isFree : mayRestart && hasSettled
+    const isDue = step === 'add' ? isFree && behind.length === 0 : mayRestart && hasSettled
     const { run } = STEPS[step]
     await writeRoster(dir, isDue && run === undefined ? roster : { ...roster, revocation: { ...revocation, turn } })
     if (isDue && run !== undefined) await inTurn(dir, () => run(dir, Date.now()))
@@ -122,9 +123,10 @@ export class RevocationLead {
 export async function reloadInTurn({ dir, topology, name }: Keeping, signal: AbortSignal): Promise<void> {
   const { revocation } = (await readRoster(dir)) ?? {}
   if (revocation === undefined) return
-  if (revocation.turn !== name && dueStep(await readRoots(dir), revocation) !== 'end') return
-  const restarts = ownMembers(topology, name).map(async (member) => {
+  const reload = async (member: OwnMember): Promise<void> => {
     if ((await rootsState(member)) === 'outdated') await restartMember(member, signal)
-  })
-  await Promise.all(restarts)
+  }
+  const members = ownMembers(topology, name)
+  if (rootsIn(await readRoots(dir)).length === 1) await Promise.all(members.map(reload))
+  else if (revocation.turn === name) for (const member of members) await reload(member)
 }
