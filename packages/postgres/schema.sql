@@ -1875,7 +1875,8 @@ begin
   for subscription in select subname from pg_catalog.pg_subscription
       where starts_with(subname, 'meridian_' || id || '_')
         and subdbid = (select oid from pg_catalog.pg_database where datname = current_database()) loop
-    execute format('alter subscription %I disable', subscription);
+    if (has_function_privilege(to_regproc('meridian.alter_stream'), 'execute') is true) then perform meridian.alter_stream(subscription, 'disable');
+    else execute format('alter subscription %I disable', subscription); end if;
   end loop;
 end $$;
 

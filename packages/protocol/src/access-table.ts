@@ -131,7 +131,7 @@ export const ACCESS: AccessTable = {
     locateTenant: { permission: 'status:read' },
     recordTenantRestore: { permission: 'tenant:restore' },
     recordErasure: { permission: 'tenant:erase' },
-    listErasures: { permission: 'status:read' },
+    listErasures: { permission: 'status:read', processes: { node: 'region' } },
     restoreErasures: { permission: 'backup:restore' },
   },
   TenantRowsService: {

@@ -88,6 +88,23 @@ describe('a restored database', () => {
     expect(await regions.ids(us)).toEqual([1, 3])
   })
 
+  it('that nothing tells from a crashed one does not serve a tenant that was erased since', async () => {
+    await using regions = await startNotes(servers)
+    const { us } = regions
+    await regions.command('range standbys shop/ --set none')
+    const restore = await backUp(servers[0], 'copy of the disk')
+    const urls = regions.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
+    await regions.until('the erasure', () => regions.command(`tenant erase shop/1 ${urls} --yes`), ['FINDINGS'])
+    await us.stopAgent()
+    regions.cutStreams('eu', true)
+    await restore()
+    await us.startAgent()
+    await regions.noted(us, /has the rows of 1 erased tenant\. Run `meridian postgres rejoin URL`/)
+    await regions.command(`postgres rejoin ${us.database.url()} --accept-loss --yes`)
+    await regions.write(us, 3, [])
+    expect(await regions.ids(us)).toEqual([3])
+  })
+
   it('of an owner opens at a point in time if a person says so, and the standby keeps its rows', async () => {
     await using regions = await startNotes(servers)
     const { us, eu } = regions

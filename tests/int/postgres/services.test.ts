@@ -1,8 +1,10 @@
 import { chmod, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { install, tablesFile, value } from '@meridian/postgres'
+import { install, quoteText, tablesFile, value } from '@meridian/postgres'
+import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
 import { oddSettings, TEST_PASSWORD } from '@meridian/postgres/testing'
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { BANK, startBank } from '../../support/postgres-bank.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 
@@ -85,6 +87,46 @@ describe('servers as operators set them up', () => {
     }
     await regions.until('a write', () => us.sql('insert into items values (1)'))
     await regions.until('the new table arrives', async () => (await eu.sql('select from items')).length === 1)
+  })
+
+  it('keep the password in a file once a superuser allows it, and still start, extend and drop streams', async () => {
+    await using regions = await startPostgresRegions({ servers })
+    const { us, eu } = regions
+    await regions.open()
+    await regions.settled()
+    const admins = await Promise.all([us, eu].map(({ database }) => database.connect('postgres')))
+    const isStored = async () => {
+      const sql = `select count(*) > 0 from pg_subscription where subconninfo ~ 'password='
+        and subdbid = (select oid from pg_database where datname = current_database())`
+      return (await Promise.all(admins.map((db) => value(db, sql)))).includes(true)
+    }
+    expect(await isStored()).toBe(true)
+    for (const db of admins) await db.query(ROLE_FUNCTIONS_SQL)
+    await regions.until('no subscription has the password', async () => !(await isStored()))
+
+    const rotate = async (password: string): Promise<void> => {
+      for (const db of admins) await db.query(`alter role meridian password ${quoteText(password)}`)
+      for (const { passwordFile } of servers) await writeFile(passwordFile, password)
+    }
+    await using _ = { [Symbol.asyncDispose]: () => rotate(TEST_PASSWORD) }
+    await rotate(`o'd:d \\ "$(é)`)
+    for (const site of [us, eu]) {
+      await site.sql('create table items (tenant bigint primary key)')
+      await install(await site.database.connect(), fileOf(...BANK.tables, 'items'), { keyType: 'bigint' })
+    }
+    await regions.until('a write', () => us.sql('insert into items values (1)'))
+    await regions.until('the new table arrives', async () => (await eu.sql('select from items')).length === 1)
+    await regions.until('the move', () => regions.command('range transfer shop/ --to eu'), MOVE_ABORTED)
+    await regions.until('a write', () => eu.sql('insert into items values (2)'))
+    await regions.until('it arrives', async () => (await us.sql('select from items')).length === 2)
+    expect(await isStored()).toBe(false)
+
+    // The functions give the agent no other subscription, and no other command.
+    const name = await value(admins[0], 'select subname from pg_subscription where subenabled')
+    await expect(us.sql(`select meridian.alter_stream($1, 'owner to postgres')`, [name])).rejects.toThrow('cannot')
+    await expect(us.sql(`select meridian.alter_stream('other', 'disable')`)).rejects.toThrow('own no subscription')
+    await regions.command('range standbys shop/ --set none')
+    await regions.until('the stream is dropped', async () => (await us.sql('select from meridian.stream')).length === 0)
   })
 
   it('open a range without the synchronous mode if ALTER SYSTEM fails, and say so', async () => {

@@ -67,14 +67,14 @@ describe.skipIf(forbidden !== '')(`lost machines${forbidden}`, { timeout: STEP_M
   it('mistyped joins are undone', async () => {
     await withRestart('eu', `${await invitation()} --region eu-wset --database ${url('eu')}`)
     await refused('eu', 'machine reset --yes', 'meridian machine remove eu-wset/h1')
-    await done('us', 'machine remove eu-wset --yes')
+    await done('us', 'machine remove eu-wset --keep-root --yes')
     await done('eu', 'machine reset --yes')
     await done('eu', `postgres uninstall ${url('eu')} --force --yes`)
     await site.database('eu').query('drop database shop with (force)', 'postgres')
     await done('eu', `${await invitation()} --region eu-west --database ${url('eu')}`)
 
     await done('us2', await invitation('--host-of us-east'))
-    await done('us', 'machine remove us-east/h2 --yes')
+    await done('us', 'machine remove us-east/h2 --keep-root --yes')
     await done('us2', 'machine reset --yes')
   })
 

@@ -16,6 +16,13 @@ async function conditionOf(db: Database): Promise<'empty' | 'restored' | 'runnin
   return (await value<boolean>(db, HAS_ROWS)) ? 'running' : 'empty'
 }
 
+/** Undefined if the schema `meridian` is missing or outdated, which the session reports with its remedy. */
+export const unlessUninstalled = <T>(query: Promise<T>): Promise<T | undefined> =>
+  query.catch((error: unknown) => {
+    if (/^(42|3F)/.test(String(codeOf(error)))) return undefined
+    throw error
+  })
+
 /**
  * Refuses a restored database until the operator has run `postgres rejoin`, or another database is seen that was not restored.
  *
@@ -26,11 +33,7 @@ export async function assertNotAwaitingRejoin(
   peers: Iterable<DatabaseAddress>,
   signal: AbortSignal,
 ): Promise<void> {
-  const sign = await unrecordedRestore(db).catch((error: unknown) => {
-    // The schema `meridian` is missing or outdated, which the session reports with its remedy.
-    if (/^(42|3F)/.test(String(codeOf(error)))) return undefined
-    throw error
-  })
+  const sign = await unlessUninstalled(unrecordedRestore(db))
   if (sign === undefined) return
   const others = await Promise.all(
     [...peers].map((peer) => askPeer(peer, conditionOf, PEER_ANSWER_MS_MAX, signal).catch(() => 'silent')),

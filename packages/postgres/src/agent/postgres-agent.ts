@@ -15,6 +15,7 @@ import type { PostgresAgentConfig } from './agent-config.ts'
 import { AgentRun } from './agent-run.ts'
 import { disconnectedStatus, statusOf } from './agent-status.ts'
 import type { AgentStatus } from './agent-status.ts'
+import { assertErased } from './await-erasures.ts'
 import { assertNotAwaitingRejoin } from './await-rejoin.ts'
 import { takeoverRecordService } from './record-service.ts'
 import { shardService } from './shard-service.ts'
@@ -235,6 +236,7 @@ export class PostgresAgent implements AsyncDisposable {
         () => this.#noteWaiting(),
         async (db) => {
           await assertNotAwaitingRejoin(db, config.peers.values(), over.signal)
+          await assertErased(db, { pool: this.#pool, servers: config.regionServers }, last !== undefined, over.signal)
           await unblockRepair(db, config.peers, over.signal)
         },
         last && { state: last.state, nodeEpoch: last.identity.nodeEpoch },

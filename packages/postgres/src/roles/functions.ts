@@ -1,3 +1,4 @@
+import { STREAM_FUNCTIONS, streamFunctionsSql } from '../stored/sql/stream-login-sql.ts'
 import { ADDRESS_RULES_BODY } from './address-rules.ts'
 import {
   copyComment,
@@ -127,7 +128,7 @@ end $change$`
 export const SECRETS_SQL = 'select oid, rolpassword from pg_authid where not rolsuper and not rolreplication'
 
 const FOR_ROLES = ['meridian.role_secrets()', 'meridian.change_role(text, text, text)']
-const FUNCTIONS = [...FOR_ROLES, 'meridian.address_rules()']
+const FUNCTIONS = [...FOR_ROLES, 'meridian.address_rules()', ...STREAM_FUNCTIONS]
 const oidsOf = (names: readonly string[]): string => names.map((name) => `to_regprocedure('${name}')`).join(', ')
 const AS_SUPERUSER = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
 
@@ -139,7 +140,7 @@ export const HAS_ROLE_FUNCTIONS: string = `(select count(*) = ${FOR_ROLES.length
 /** Drops the functions. The owner of the schema may do so, although a superuser owns them. */
 export const DROP_ROLE_FUNCTIONS: string = `drop function if exists ${FUNCTIONS.join(', ')};`
 
-/** Creates the functions, and lets only the agent call them. Unless a superuser runs this, it changes nothing. */
+/** Creates these functions and those of streams, and lets only the agent call them. Unless a superuser runs this, it changes nothing. */
 export const ROLE_FUNCTIONS_SQL: string = `do $install$
 declare
   caller text;
@@ -158,7 +159,7 @@ begin
 if current_setting('transaction_isolation') <> 'read committed' then raise 'meridian: use READ COMMITTED'; end if;
 -- Calls take turns, so that none can rename a role between the checks and the change of another.
 lock table pg_shdescription in share row exclusive mode;${changeBlock(AGENT_LIMITS)}
-end $body$;
+end $body$;${streamFunctionsSql(AS_SUPERUSER)}
 for caller in select 'public' union select grantee::regrole::text from pg_proc, aclexplode(proacl)
     where oid in (${oidsOf(FUNCTIONS)}) and grantee not in (0, proowner) loop
   execute 'revoke all on function ${FUNCTIONS.join(', ')} from ' || caller;

@@ -6,6 +6,7 @@ import type { Database } from '../db/connection.ts'
 import { quoteName } from '../db/quoting.ts'
 import { signatureOf, STREAM_NAME_PATTERN } from './names.ts'
 import { DROP_COPY_ORIGINS } from './own-writes.ts'
+import { alterStream } from './sql/stream-login-sql.ts'
 import { unpinStreamSettings } from './stream-settings.ts'
 
 // Stops and drops Meridian's streams: the subscriptions and replication slots between the databases of different regions.
@@ -68,8 +69,7 @@ export async function dropSlot(db: Database, name: string): Promise<void> {
 export async function stopSubscription(db: Database, name: string): Promise<number | undefined> {
   const oid = await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name])
   if (oid === undefined) return undefined
-  if (await value(db, `select subenabled ${OWN_SUBSCRIPTION}`, [name]))
-    await db.query(`alter subscription ${quoteName(name)} disable`)
+  if (await value(db, `select subenabled ${OWN_SUBSCRIPTION}`, [name])) await db.query(alterStream(name, 'disable'))
   // A worker that is just starting has no role yet, and only a superuser may end it.
   const workers = `select count(case when usesysid is null then false else pg_terminate_backend(pid) end)::int
     from pg_stat_get_subscription(null) left join pg_stat_activity using (pid) where subid = $1`
@@ -79,5 +79,5 @@ export async function stopSubscription(db: Database, name: string): Promise<numb
 
 /** Drops a stopped subscription, also inside a transaction. Its slot stays, because the publisher may need it, or be gone. */
 export async function dropSubscription(db: Database, name: string): Promise<void> {
-  await db.query(`alter subscription ${quoteName(name)} set (slot_name = none); drop subscription ${quoteName(name)}`)
+  await db.query(`${alterStream(name, 'set (slot_name = none)')}; drop subscription ${quoteName(name)}`)
 }

@@ -85,15 +85,14 @@ export async function unpinStreamSettings(db: Database): Promise<void> {
 /** PostgreSQL ignores `connect_timeout` in a subscription. This ends a connection whose packets are dropped, ms. */
 const SILENCE_MS_MAX = 10_000
 
-/** The libpq connection string for a subscription. The subscribing server reads the files that it names. */
-export function conninfoOf(address: DatabaseAddress, password: string | undefined, major: number): string {
+/** The libpq parameters of a subscription, without its password. The subscribing server reads the files that they name. */
+export function streamParameters(address: DatabaseAddress, major: number): Record<string, string | undefined> {
   const { hosts, user, database } = address
   const { sslmode, sslrootcert, sslcert, sslkey } = address.stream ?? address
-  const fields = {
+  return {
     host: hosts.map(({ host }) => host).join(','),
     port: hosts.map(({ port }) => port).join(','),
     user,
-    password,
     dbname: database,
     sslmode,
     sslrootcert: sslrootcert ?? (sslmode === 'verify-full' && major >= 16 ? 'system' : undefined),
@@ -106,7 +105,10 @@ export function conninfoOf(address: DatabaseAddress, password: string | undefine
     keepalives_interval: '1',
     tcp_user_timeout: String(SILENCE_MS_MAX),
   }
-  return Object.entries(fields)
+}
+
+export function conninfoOf(address: DatabaseAddress, password: string | undefined, major: number): string {
+  return Object.entries({ ...streamParameters(address, major), password })
     .flatMap(([name, text]) => (text === undefined ? [] : [`${name}='${text.replaceAll(/['\\]/g, '\\$&')}'`]))
     .join(' ')
 }

@@ -2,9 +2,11 @@ import type { Clock } from '@meridian/loop'
 import { isMeridianError, messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../db/address.ts'
-import { passwordOf, transaction } from '../db/connection.ts'
+import { passwordOf, transaction, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import type { Connections } from '../db/connections.ts'
+import { HAS_STREAM_FUNCTIONS } from '../stored/sql/stream-login-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { pinStreamSettings } from '../stored/stream-settings.ts'
 import { reconnect } from './steps/subscriptions.ts'
@@ -29,6 +31,7 @@ export class StreamUpkeep {
   readonly #failures = new Map<string, string>()
   /** The password last written into the subscriptions to each peer. The agent's role may not read `subconninfo`. */
   readonly #passwords = new Map<NodeId, string>()
+  #hasFunctions = false
 
   constructor(options: UpkeepOptions) {
     this.#options = options
@@ -42,12 +45,20 @@ export class StreamUpkeep {
   async start(signal: AbortSignal): Promise<void> {
     const { connections, peers } = this.#options
     await this.#repeat('the settings of streams', SETTINGS_EVERY_MS, signal, () =>
-      connections.use(pinStreamSettings, signal),
+      connections.use((db) => this.#keepSettings(db), signal),
     )
     for (const [node, address] of peers)
       void this.#repeat(`the login of streams from ${node}`, PASSWORD_EVERY_MS, signal, () =>
         this.#passLoginOn(node, address, signal),
       )
+  }
+
+  async #keepSettings(db: Database): Promise<void> {
+    await pinStreamSettings(db)
+    if (this.#hasFunctions) return
+    // Once an administrator has installed the functions, the passwords can leave the subscriptions.
+    this.#hasFunctions = (await value(db, `select ${HAS_STREAM_FUNCTIONS}`)) === true
+    if (this.#hasFunctions) this.#passwords.clear()
   }
 
   async #repeat(what: string, everyMs: number, signal: AbortSignal, work: () => Promise<void>): Promise<void> {

@@ -1,4 +1,4 @@
-import { erasureCodec, ERASURES_PER_CALL } from '@meridian/global'
+import { ERASURE_SECRET_KEY, erasureCodec, ERASURES_PER_CALL } from '@meridian/global'
 import type { Erasure, LocateTenantRequest, TenantDataServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
@@ -7,6 +7,7 @@ import {
   homeTenant,
   invalidField,
   keyOfTenant,
+  PAYLOADS_VERSION,
   tenantAtOrAbove,
 } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
@@ -68,13 +69,19 @@ export function tenantDataHandlers(parts: () => ServerParts): HandlersOf<typeof 
       return { erasedMs: (stored ?? after(await erasedMsOf(server, name, signal))).erasedMs }
     },
 
-    listErasures: async ({ keyspace, pageToken }, { signal }) => {
-      const { globalStore } = parts()
+    listErasures: async ({ keyspace, pageToken, endedOnly = false }, { signal }) => {
+      const { globalStore, globalView } = parts()
+      // The first erasure makes the secret. Without one, a database can start while the global tier is out of reach.
+      const isNone =
+        globalView.clusterVersion >= PAYLOADS_VERSION && globalView.mirror.get(ERASURE_SECRET_KEY) === undefined
+      if (endedOnly && isNone) return { erasures: [], nextPageToken: '', unreadable: 0 }
       const { records } = await globalStore.list(erasuresPrefix(keyspace), { signal })
       const opened = await openedErasures(globalStore, records, signal)
       const page = opened.filter(({ key }) => key > pageToken).slice(0, PAGE_SIZE)
       return {
-        erasures: page.map(({ value }) => erasureCodec.decode(value)),
+        erasures: page
+          .map(({ value }) => erasureCodec.decode(value))
+          .filter(({ state }) => !endedOnly || state !== 'begun'),
         nextPageToken: page[PAGE_SIZE - 1]?.key ?? '',
         unreadable: records.length - opened.length,
       }

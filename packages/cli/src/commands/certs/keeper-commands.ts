@@ -5,10 +5,10 @@ import { MeridianError } from '@meridian/topology'
 import type { Command } from 'commander'
 import { duration } from '../postgres/duration-options.ts'
 import { REGIONS, STATE } from '../../paths.ts'
-import { printable } from '../../print/printable.ts'
 import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import { asStateOwner } from '../cluster/this-machine.ts'
+import { endAccess } from './end-access.ts'
 
 interface Options {
   readonly state: string
@@ -111,27 +111,21 @@ function addRevoke(certs: Command): void {
     .action(
       async (machine: string | undefined, { state, wait }: Options & { readonly wait: number }, self: Command) => {
         const context = contextOf(self)
-        const { terminal, signal } = context
-        const { revokeMachine, untilRevoked } = await import('@meridian/deploy/certs')
-        const hasCa = (await asStateOwner(() => revokeMachine(state, machine))) === 'server'
-        const left = machine && (await untilRevoked(state, wait, signal, (text) => terminal.progress(printable(text))))
-        const outcome = left
-          ? [`${machine} gets no new certificates`, printable(left.text)]
-          : [`${machine} has no access any more`]
-        terminal.show(
-          () => ({ machine: machine ?? null, hasCa, pending: left ? left.text : null }),
-          () => ['all tokens have ended', ...(machine === undefined ? [] : outcome)],
+        if (machine === undefined) {
+          const { revokeMachine } = await import('@meridian/deploy/certs')
+          await asStateOwner(() => revokeMachine(state, undefined))
+        }
+        const {
+          lines = ['all tokens have ended'],
+          hasCa = false,
+          pending = null,
+        } = machine === undefined ? {} : await endAccess(context, state, machine, wait)
+        context.terminal.show(
+          () => ({ machine: machine ?? null, hasCa, pending }),
+          () => lines,
         )
-        if (machine === undefined) return
-        if (left) context.exitWith(EXIT_CODES.findings)
-        terminal.note(left ? (left.isStopped ? 'then repeat this command' : WHILE_BEHIND) : AFTER_REVOCATION)
+        if (pending !== null) context.exitWith(EXIT_CODES.findings)
       },
     )
   withExamples(command, 'meridian certs revoke', 'meridian certs revoke us-east/h3')
 }
-
-const WHILE_BEHIND =
-  'the keepers go on. Start each machine that they wait for, and read the log of its keeper, or revoke it too'
-const AFTER_REVOCATION =
-  'next: copy certs/ to your safe place again, change the passwords of the pools, and give the applications the output of ' +
-  '"meridian certs root show"'

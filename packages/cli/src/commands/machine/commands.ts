@@ -4,7 +4,9 @@ import { repeated } from '../../input/repeated.ts'
 import { withExamples } from '../../program/command-help.ts'
 import { contextsPath } from '../../program/global-options.ts'
 import { localContextOf, programOf } from '../../program/program.ts'
+import { duration } from '../postgres/duration-options.ts'
 import type { PlanOptions } from './plan.ts'
+import type { RemoveOptions } from './remove.ts'
 import type { ResetOptions } from './reset.ts'
 import type { RestoreOptions } from './restore.ts'
 
@@ -74,14 +76,16 @@ export function addMachineGroup(program: Command, main: string): void {
     .command('remove')
     .summary('Take another machine out of the cluster.')
     .description(
-      'Runs on the first machine. The named one leaves the topology, and gets no more certificates. If it is the only machine ' +
+      'Runs on the first machine. The named one leaves the topology, and is revoked, as by "meridian certs revoke". If it is the only machine ' +
         `of its region, the region is removed too, and must own no tenants. It also undoes a join that has not finished. ${AGAIN}`,
     )
     .argument('<machine>', 'REGION, or REGION/HOST')
-  planning(remove).action(async (name: string, options: PlanOptions, self: Command) =>
+    .option('--keep-root', 'do not revoke it: it keeps its access until you run "meridian machine reset" there')
+    .addOption(duration('--wait <duration>', 'how long to wait for the keepers', '10m'))
+  planning(remove).action(async (name: string, options: RemoveOptions, self: Command) =>
     (await import('./remove.ts')).runRemove(localContextOf(self), name, options),
   )
-  withExamples(remove, 'meridian machine remove eu-wset', 'meridian machine remove us-east/h2')
+  withExamples(remove, 'meridian machine remove eu-wset --keep-root', 'meridian machine remove us-east/h2')
 
   const reset = group
     .command('reset')

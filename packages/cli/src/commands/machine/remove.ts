@@ -7,6 +7,7 @@ import { isMeridianError, regionId } from '@meridian/topology'
 import { connect } from '../../connection/connection.ts'
 import { REGIONS, STATE } from '../../paths.ts'
 import type { CommandContext } from '../../program/program.ts'
+import { endAccess } from '../certs/end-access.ts'
 import { asOperator } from '../cluster/cluster-context.ts'
 import { misused } from '../cluster/setup.ts'
 import type { SetupOutcome } from '../cluster/setup.ts'
@@ -16,7 +17,12 @@ import { removeRegion } from '../region/remove.ts'
 import { runPlan } from './plan.ts'
 import type { PlanOptions } from './plan.ts'
 
-export async function runRemove(command: CommandContext, typed: string, options: PlanOptions): Promise<void> {
+export interface RemoveOptions extends PlanOptions {
+  readonly keepRoot?: boolean
+  readonly wait: number
+}
+
+export async function runRemove(command: CommandContext, typed: string, options: RemoveOptions): Promise<void> {
   const { first, names } = await enrolledMachines(STATE)
   const context = asOperator(
     command,
@@ -55,17 +61,25 @@ export async function runRemove(command: CommandContext, typed: string, options:
       if (!dryRun) await changeTopology(client, (now = text) => withoutHost(now, region, host))
       return [`${machine} is no longer in the topology`]
     }
-    const steps = [...(await leave(true)), ...(names.includes(machine) ? [`${machine} is no longer enrolled`] : [])]
+    const isEnrolled = names.includes(machine)
+    const revokes = isEnrolled && options.keepRoot !== true
+    const steps = [
+      ...(await leave(true)),
+      ...(isEnrolled ? [`${machine} is no longer enrolled`] : []),
+      ...(revokes ? ['a new root ends its access: etcd and NATS restart, and certs/ needs a new backup'] : []),
+    ]
     if (steps.length === 0) misused(`the cluster has no machine ${typed}. It has: ${names.join(', ')}`)
     const leftBehind = regionStays ? {} : await warnOfLeftBehind(context, client, region)
     const carryOut = async (): Promise<SetupOutcome> => {
       await leave(false)
       await asStateOwner(() => unenroll(STATE, [machine]))
-      const lines = [
-        `${machine} is removed. Run this there: meridian machine reset`,
-        'Until then it still has access. If you cannot reset it, rotate the root: meridian certs root add',
-      ]
-      return { state: 'done', lines }
+      const removed = `${machine} is removed. Run this there: meridian machine reset`
+      if (revokes) {
+        const { lines, pending } = await endAccess(context, STATE, machine, options.wait)
+        return { state: pending === null ? 'done' : 'needs-keepers', lines: [removed, ...lines] }
+      }
+      const kept = `Until then it still has access. If you cannot reset it, run: meridian certs revoke ${machine}`
+      return { state: 'done', lines: [removed, ...(isEnrolled ? [kept] : [])] }
     }
     return { machine, address: findMachine(topology, machine)?.machine.address, steps, ...leftBehind, carryOut }
   })

@@ -13,7 +13,7 @@ import { byHandLines, restartLines, standbyLines, STANDBYS_READY } from './resta
 
 /** How far it has come. Every state but `done` and `planned` needs a person, and then the same command again. */
 export interface Outcome {
-  readonly state: 'planned' | 'refused' | 'needs-restart' | 'needs-agents' | 'done'
+  readonly state: 'planned' | 'refused' | 'needs-restart' | 'needs-agents' | 'needs-keepers' | 'done'
   readonly lines: readonly string[]
   readonly obstacles?: readonly Obstacle[]
   readonly restarts?: readonly object[]

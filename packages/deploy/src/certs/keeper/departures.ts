@@ -37,7 +37,11 @@ export async function unenroll(state: string, names: readonly string[]): Promise
   const roster = await checkFirstMachine(dir)
   if (roster === undefined) return
   await pruneTokens(dir, Date.now(), names)
-  await writeRoster(dir, { ...roster, machines: roster.machines.filter(({ name }) => !names.includes(name)) })
+  const { gone = [], kept = [] } = Object.groupBy(roster.machines, ({ name }) =>
+    names.includes(name) ? 'gone' : 'kept',
+  )
+  const removed = [...new Set([...(roster.removed ?? []), ...gone.map(({ name }) => name)])]
+  await writeRoster(dir, { ...roster, machines: kept, removed })
 }
 
 /** On the first machine, unenrolls those that the topology had and no longer has. @returns their names */

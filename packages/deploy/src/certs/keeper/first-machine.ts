@@ -82,7 +82,8 @@ export async function revokeMachine(state: string, name: string | undefined): Pr
   await using _ = await lockRoster(dir)
   const roster = await checkFirstMachine(dir)
   if (roster === undefined) throw invalid(`no machine has enrolled at ${dir}: run the command on the first machine`)
-  const others = roster.machines.map((each) => each.name).filter((each) => each !== roster.first)
+  const { removed = [], ...rest } = roster
+  const others = [...roster.machines.map((each) => each.name), ...removed].filter((each) => each !== roster.first)
   const revoked = roster.revocation?.machines ?? []
   if (name !== undefined && !others.includes(name) && !revoked.includes(name)) {
     const known = others.length === 0 ? 'there is none' : `there are: ${others.join(', ')}`
@@ -94,7 +95,7 @@ export async function revokeMachine(state: string, name: string | undefined): Pr
   // A next root has signed nothing yet.
   const { previous, current } = await readRoots(dir)
   const roots = [previous ?? current, current].map(sha256)
-  const revocation = { ...roster.revocation, machines: [...new Set([...revoked, name])], roots }
-  await writeRoster(dir, { ...roster, machines: roster.machines.filter((each) => each.name !== name), revocation })
+  const revocation = { ...roster.revocation, machines: [...new Set([...revoked, name, ...removed])], roots }
+  await writeRoster(dir, { ...rest, machines: roster.machines.filter((each) => each.name !== name), revocation })
   return memberNamed(roster, name)?.kind
 }

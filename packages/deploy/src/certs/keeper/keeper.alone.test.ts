@@ -211,7 +211,7 @@ it('after a revocation, the keepers bring a new root to all other machines, and 
   await shows(first, PROCESSES.first, 'eu-west/h1 still has access: without root.key')
   expect((await readRoots(first.dir)).next).toBeUndefined()
   await rename(join(first.state, 'offline'), join(first.dir, 'root.key'))
-  await waitFor('only the host', async () => (await left(0))?.text.endsWith('to all machines; waiting for us-east/h2'))
+  await waitFor('only the host', async () => (await left(0))?.text.endsWith('; waiting for us-east/h2'))
   await revokeMachine(first.state, 'eu-west/h1')
   await host.start()
   expect(await left(120_000)).toBeUndefined()

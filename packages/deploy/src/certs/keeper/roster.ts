@@ -49,6 +49,8 @@ const revocationSchema = z.object({
 const rosterSchema = z.object({
   first: z.string(),
   machines: z.array(memberSchema),
+  /** Machines that have left without a revocation, and so may still have valid certificates. */
+  removed: z.array(z.string()).optional(),
   revocation: revocationSchema.optional(),
 })
 const rootsSchema = z.object({

@@ -16,7 +16,8 @@ const reaches = (condition: string): string => `exists (select from unnest(array
 const WAYS = {
   readsPassword: {
     sql: `pg_has_role(oid, 'pg_read_all_data', 'member') or has_column_privilege(oid, 'pg_subscription', 'subconninfo', 'select')`,
-    message: "can read the agent's password in pg_subscription. Grant SELECT on tables in place of pg_read_all_data.",
+    message:
+      "can read the agent's password in pg_subscription, while it is in no file. Grant SELECT on tables in place of pg_read_all_data.",
   },
   ownsTables: {
     sql: `exists (select from unnest($1::name[]) owner where pg_has_role(login.oid, owner, 'member'))`,

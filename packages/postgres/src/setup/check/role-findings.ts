@@ -162,7 +162,7 @@ export async function dumpFindings(db: Database, tables: readonly QualifiedName[
 
 /**
  * Refuses objects in the schema `meridian` that the agent cannot use, because another role has run `install`. The event
- * trigger function, `end_blocker` and the functions for roles belong to a superuser on purpose.
+ * trigger function, `end_blocker` and the functions for roles and streams belong to a superuser on purpose.
  */
 export async function ownerFinding(db: Database): Promise<Finding | undefined> {
   const foreign = await rows<{ owner: string; sql: string }>(
@@ -173,7 +173,7 @@ export async function ownerFinding(db: Database): Promise<Finding | undefined> {
        union all select case relkind when 'r' then 2 else 3 end, relowner, 'table ' || oid::regclass
          from pg_class where relnamespace = n.oid and relkind in ('r', 'S', 'v')
        union all select 4, proowner, 'routine ' || oid::regprocedure from pg_proc
-         where pronamespace = n.oid and prorettype <> 'event_trigger'::regtype and proname not in ('end_blocker', 'role_secrets', 'change_role', 'address_rules')) objects
+         where pronamespace = n.oid and prorettype <> 'event_trigger'::regtype and proname not in ('end_blocker', 'role_secrets', 'change_role', 'address_rules', 'alter_stream', 'connect_stream')) objects
      where nspname = 'meridian' and not pg_has_role(owner, 'usage') order by place, object`,
   )
   if (foreign[0] === undefined) return undefined

@@ -1,4 +1,5 @@
 import { GLOBAL_ROWS_STREAM, GLOBAL_ROWS_KEY } from './readers-sql.ts'
+import { alterStreamSql } from './stream-login-sql.ts'
 
 // Sends marks: numbered heartbeat rows that the agent of a database writes several times a second into all its streams (the
 // subscriptions of other regions). Marks arrive in commit order, so a subscriber learns how far it has come, and detects
@@ -85,7 +86,7 @@ begin
   for subscription in select subname from pg_catalog.pg_subscription
       where starts_with(subname, 'meridian_' || id || '_')
         and subdbid = (select oid from pg_catalog.pg_database where datname = current_database()) loop
-    execute format('alter subscription %I disable', subscription);
+    ${alterStreamSql('subscription', 'disable')}
   end loop;
 end $$;
 `

@@ -99,6 +99,17 @@ export async function unrecordedRestore(db: Database): Promise<'recovery target'
 }
 
 /**
+ * Whether the operator has called this boot a restore, or nothing shows that a new boot is none.
+ *
+ * @param hasSeen the calling agent has served an earlier boot, with which it can compare this one
+ */
+export async function mayBeRestored(db: Database, hasSeen: boolean): Promise<boolean> {
+  const [signs] = await rows<Signs>(db, SIGNS)
+  if (signs !== undefined) return !hasSeen && signs.id !== '' && !(signs.isPromoted && !signs.isOtherSystem)
+  return (await value(db, 'select rejoins from meridian.boot where ended_ms is null')) === true
+}
+
+/**
  * Makes the agent advance the sequences past the ids of lost commits, which the database would otherwise generate again.
  * `ids_checked` lists the databases whose ids it has passed, so this empties the list. The loss begins at the end of the last
  * boot that took writes.

@@ -1,8 +1,8 @@
 import { union } from '../../db/key-sets.ts'
-import { quoteName } from '../../db/quoting.ts'
 import { closeShards, removeShards } from '../../stored/fence/fence.ts'
 import { releaseForced } from '../../stored/fence/forced.ts'
 import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
+import { alterStream } from '../../stored/sql/stream-login-sql.ts'
 import { streamsFor } from '../home/home-copy.ts'
 import { skipUnseenIds } from '../ids/skip-unseen-ids.ts'
 import { skipUsedIds } from '../ids/skip-used-ids.ts'
@@ -107,7 +107,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'stop-stream': ({ db }, [{ stream }]) => stopSubscription(db, stream.name),
   'refresh-stream': (context, [{ stream }]) => refresh(context, stream),
   'set-flushing': ({ db }, [{ stream, flushes }]) =>
-    db.query(`alter subscription ${quoteName(stream.name)} set (synchronous_commit = ${flushes ? 'local' : 'off'})`),
+    db.query(alterStream(stream.name, `set (synchronous_commit = ${flushes ? 'local' : 'off'})`)),
   'rewind-stream': (context, [{ stream }]) => rewindStream(context, stream),
   'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
   async 'drop-stream'(context, [{ stream, promotion }]) {

@@ -2,7 +2,6 @@ import type { NodeId } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { keysOf, union } from '../../db/key-sets.ts'
-import { quoteName } from '../../db/quoting.ts'
 import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { idOfStream, newId, publicationOf, streamName, temporaryPublication } from '../../stored/names.ts'
@@ -11,6 +10,7 @@ import { announceWriteSql, withCopyOrigin } from '../../stored/own-writes.ts'
 import { dropSlot, dropSubscription, stopSubscription } from '../../stored/remove-streams.ts'
 import { ASSERT_GUARDED } from '../../stored/sql/changes-sql.ts'
 import { lacksFilledSql } from '../../stored/sql/migration-sql.ts'
+import { alterStream } from '../../stored/sql/stream-login-sql.ts'
 import { subscriptionOf } from '../../stored/state-queries.ts'
 import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../../stored/state.ts'
 import { pinStreamSettings } from '../../stored/stream-settings.ts'
@@ -27,7 +27,7 @@ import { narrow, publishAt } from './publications.ts'
 import { deleteRows, tableWithRows } from './purge.ts'
 import { createSlot } from './slots.ts'
 import { createSlotWithRows, insertRows, leaveToPostgres, openSender } from './small-copy.ts'
-import { reconnect, subscribe } from './subscriptions.ts'
+import { alterAtSource, reconnect, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
 import { tryCopy } from './trial-copy.ts'
 
@@ -150,13 +150,13 @@ export async function makeStream(
 
 export async function start(context: StepContext, { name, source, failover }: Stream): Promise<void> {
   const { db, local } = context
-  await reconnect(db, name, sourceOf(context, source))
-  if (subscriptionOf(local, name)?.enabled === true) return
+  const from = sourceOf(context, source)
+  if (subscriptionOf(local, name)?.enabled === true) return reconnect(db, name, from)
   // Each table needs Meridian's replica trigger, which skips rows from a wrong source.
   await db.query(ASSERT_GUARDED)
   // PostgreSQL passes this option on to the slot at the source.
-  if (failover) await db.query(`alter subscription ${quoteName(name)} set (failover = true)`)
-  await db.query(`alter subscription ${quoteName(name)} enable`)
+  await (failover ? alterAtSource(db, name, from, 'set (failover = true)') : reconnect(db, name, from))
+  await db.query(alterStream(name, 'enable'))
 }
 
 /** Subscribes to tables that were added. Until they are copied, no copy of the stream is complete, and no range joins it. */
@@ -164,7 +164,6 @@ export async function refresh(context: StepContext, stream: Stream): Promise<voi
   const { db, local } = context
   // An empty digest of tables matches no source's, so the stream counts as incomplete until the last line.
   const refreshing = { ...stream, tables: '', freezes: local.schema.freezes }
-  await reconnect(db, stream.name, sourceOf(context, stream.source))
   await durably(db, async () => {
     // Wait for an apply worker that is processing a mark (heartbeat row), because it has read the old list of tables.
     await db.query('select meridian.next_version()')
@@ -172,7 +171,12 @@ export async function refresh(context: StepContext, stream: Stream): Promise<voi
   })
   // A new table that a migration has filled in every database must not be copied as well.
   const isFilled = await value<boolean>(db, `select ${lacksFilledSql('$1')}`, [stream.name])
-  await db.query(`alter subscription ${quoteName(stream.name)} refresh publication with (copy_data = ${!isFilled})`)
+  await alterAtSource(
+    db,
+    stream.name,
+    sourceOf(context, stream.source),
+    `refresh publication with (copy_data = ${!isFilled})`,
+  )
   await durably(db, () => storeStream(db, { ...refreshing, tables: local.tables }))
 }
 

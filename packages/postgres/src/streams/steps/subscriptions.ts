@@ -2,16 +2,18 @@ import { MeridianError, messageOf } from '@meridian/topology'
 import type { DatabaseAddress } from '../../db/address.ts'
 import { passwordOf, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { executeSecretly } from '../../db/password-logs.ts'
+import { executeSecretly, seal, unsealed, withoutPasswordLogs } from '../../db/password-logs.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
 import { MARKS } from '../../stored/names.ts'
 import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
+import { alterStream, HAS_STREAM_FUNCTIONS } from '../../stored/sql/stream-login-sql.ts'
 import { MAY_READ_ORIGIN } from '../../stored/sql/worker-restart-sql.ts'
-import { conninfoOf } from '../../stored/stream-settings.ts'
+import { conninfoOf, streamParameters } from '../../stored/stream-settings.ts'
 import type { StepContext } from './context.ts'
 
 // The SQL with which the agent, the process that manages a database, creates subscriptions to other regions' databases, and
-// updates their connection strings. Those contain a password, which must reach neither the server log nor an error message.
+// updates their connection strings. Their password must reach neither the server log nor an error message, and stays in the
+// subscription only where `stream-login-sql.ts` cannot put it into a file.
 
 const OID_TRIES_MAX = 100
 
@@ -75,6 +77,7 @@ export async function subscribe(
       // With `origin = none`, the source sends only its own writes, so no row returns to its sender. In the statement above, this
       // option would cause a warning, which the server logs with the password.
       if (source.major >= 16) await db.query(`alter subscription ${quoteName(name)} set (origin = none)`)
+      await usesPasswordFile(db, name, source)
       return
     }
     await db.query('rollback to subscribe')
@@ -82,8 +85,40 @@ export async function subscribe(
   throw new MeridianError('UNAVAILABLE', 'other sessions took the oids that were meant for the subscription')
 }
 
-export const reconnect = (db: Database, name: string, source: Source): Promise<void> =>
-  withConninfo(db, source, (conninfo) => `alter subscription ${quoteName(name)} connection ${conninfo}`)
+/** Gives a subscription the source's address and a password file. Returns false if the database does not allow that. */
+async function usesPasswordFile(db: Database, name: string, { address, major }: Source): Promise<boolean> {
+  const password = await passwordOf(address)
+  if (password === undefined || !(await value(db, `select ${HAS_STREAM_FUNCTIONS}`))) return false
+  const connect = `select meridian.connect_stream($1, $2, ${unsealed('$3')})`
+  const fields = streamParameters(address, major)
+  return (
+    (await withoutPasswordLogs(db, async () => value(db, connect, [name, fields, await seal(db, password)]))) === true
+  )
+}
+
+async function storePassword(db: Database, name: string, source: Source): Promise<void> {
+  // The agent may then alter the subscription itself.
+  const release = source.major >= 16 ? `${alterStream(name, 'set (password_required = true)')}; ` : ''
+  await withConninfo(db, source, (conninfo) => `${release}alter subscription ${quoteName(name)} connection ${conninfo}`)
+}
+
+export async function reconnect(db: Database, name: string, source: Source): Promise<void> {
+  if (!(await usesPasswordFile(db, name, source))) await storePassword(db, name, source)
+}
+
+/**
+ * Makes a change for which PostgreSQL connects to the source. No function may run it, so the agent does, and the subscription
+ * has the password meanwhile.
+ */
+export async function alterAtSource(db: Database, name: string, source: Source, change: string): Promise<void> {
+  const isSuperuser = await value(db, `select current_setting('is_superuser')::boolean`)
+  await (isSuperuser ? reconnect : storePassword)(db, name, source)
+  try {
+    await db.query(`alter subscription ${quoteName(name)} ${change}`)
+  } finally {
+    await usesPasswordFile(db, name, source)
+  }
+}
 
 /**
  * An SQL expression for the LSN up to which a subscription has applied. `oid` is SQL for the subscription's oid, after which its

@@ -60,6 +60,8 @@ export interface ListErasuresRequest {
   keyspace: string;
   /** `next_page_token` of the page before. Empty: the first page. */
   pageToken: string;
+  /** Leaves out the erasures that have only begun. */
+  endedOnly?: boolean | undefined;
 }
 
 export interface ListErasuresResponse {
@@ -555,7 +557,7 @@ export const RecordErasureResponse: MessageFns<RecordErasureResponse> = {
 };
 
 function createBaseListErasuresRequest(): ListErasuresRequest {
-  return { keyspace: "", pageToken: "" };
+  return { keyspace: "", pageToken: "", endedOnly: undefined };
 }
 
 export const ListErasuresRequest: MessageFns<ListErasuresRequest> = {
@@ -565,6 +567,9 @@ export const ListErasuresRequest: MessageFns<ListErasuresRequest> = {
     }
     if (message.pageToken !== "") {
       writer.uint32(18).string(message.pageToken);
+    }
+    if (message.endedOnly !== undefined) {
+      writer.uint32(24).bool(message.endedOnly);
     }
     return writer;
   },
@@ -596,6 +601,14 @@ export const ListErasuresRequest: MessageFns<ListErasuresRequest> = {
             }
 
             message.pageToken = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.endedOnly = reader.bool();
             continue;
           }
         }
