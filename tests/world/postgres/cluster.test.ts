@@ -7,6 +7,7 @@ import { findPostgres } from '@meridian/postgres'
 import { afterAll, beforeAll, describe, expect, inject, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
 import { MOVE_ABORTED, untilWith } from '../../support/command-error.ts'
+import { marksIn } from '../../support/marks.ts'
 import { meridian } from '../../support/meridian.ts'
 import { ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
@@ -351,6 +352,29 @@ describe.runIf(IS_WHOLE)('further', () => {
   })
 })
 
+it("no file, store or metric of another region has a restricted tenant's value", async () => {
+  const [{ owner }] = JSON.parse(await cluster.command('range list shop --json')).ranges
+  await cluster.until(
+    'the rule',
+    () => cluster.command(`tenant restrict shop/4242 --to ${owner} --force`),
+    MOVE_ABORTED,
+  )
+  const mark = 'the diagnosis of tenant 4242'
+  for (const [id, site] of cluster.sites.entries())
+    await cluster.until(`a write through ${site.id}`, async () => {
+      const app = await site.connectApp(4242)
+      const write = `insert into accounts values (4242, ${id}, 0) on conflict do nothing;
+        insert into ledger values (4242, '${mark} ${id}', ${id}) on conflict do nothing`
+      return app.query(write).finally(() => app.end())
+    })
+  for (const site of cluster.sites) {
+    await site.sql('checkpoint')
+    const stored = await marksIn(join(cluster.world.dataDir, 'state', site.id), [mark])
+    expect([site.id, stored.has(mark)]).toEqual([site.id, site.id === owner])
+    for (const kind of ['agent', 'proxy'] as const) expect(await site.get(kind, '/metrics')).not.toContain(mark)
+  }
+})
+
 it('no log, record or support bundle has the password', async () => {
   const { dataDir } = cluster.world
   const [us = expect.unreachable()] = cluster.sites
@@ -360,7 +384,7 @@ it('no log, record or support bundle has the password', async () => {
   const readable = spawnSync('find', [bundle, `${dataDir}/exported`, '-perm', '/077'], { encoding: 'utf8' })
   expect(readable).toMatchObject({ status: 0, stdout: '' })
   expect(execFileSync('tar', ['-xzvf', bundle, '-C', dataDir], { encoding: 'utf8' })).toMatch(/logs\/\S+-agent\.log/)
-  // The stores and logs of all processes are here. Only PostgreSQL's own data may have it, in the subscriptions.
+  // The stores and logs of all processes are here. Only PostgreSQL's own data may have it, for the streams.
   const grep = ['-rlF', '-f', 'postgres/password', '.']
   const found = spawnSync('grep', grep, { cwd: dataDir, encoding: 'utf8' }).stdout.trim().split('\n')
   const mayHave = /^\.\/(postgres\/users$|state\/[^/]+\/postgres\/data\/)/

@@ -103,7 +103,9 @@ export async function playInRegions(tour: Tour, { directory }: { directory: bool
     if (directory) expect.soft(unexpected, `steps that fail, ${situation}`).toEqual([])
     for (const { key, user } of seeded) {
       if (at < SITUATIONS.indexOf(user.tenant === 'europe' ? 'restricted' : 'both restricted')) continue
-      const leaks = await lab.leaks(REGION_OF[user.tenant], key, secretOf(user.tenant))
+      const { secret, tag } = visitOf(user, at + 1)
+      const marks = ['', ' ', 'room'].map((between) => secret + between + tag)
+      const leaks = await lab.leaks(REGION_OF[user.tenant], key, secret, marks)
       expect.soft(leaks, `rows of ${user.tenant} in other regions, ${situation}`).toEqual([])
     }
   }

@@ -9,6 +9,7 @@ import type { Tables } from '@meridian/postgres'
 import { freeBasePort, tempDir, waitFor } from '@meridian/testkit'
 import pg from 'pg'
 import { parse } from 'yaml'
+import { marksIn } from '../../marks.ts'
 import { meridianProcess } from '../../meridian-process.ts'
 import { up } from '../../running-lab.ts'
 
@@ -120,8 +121,10 @@ export class TourLab {
    * Returns the tables that have a restricted tenant's rows outside its region, although `residency report` does not name them as directory tables,
    * or as tables with a polymorphic column.
    * A row counts by its tenant column, or in any table by the tenant's secret word.
+   *
+   * @param marks content from after the restriction. Unless a table has the secret word, no file of another region may have one
    */
-  async leaks(home: Region, key: string, secret: string): Promise<string[]> {
+  async leaks(home: Region, key: string, secret: string, marks: readonly string[]): Promise<string[]> {
     const report = await this.command(['residency', 'report'], 'any')
     const polymorphic = [...report.matchAll(/can name a row of any table.*\n(.*)/g)].flatMap(([, names = '']) =>
       names.split(/[ ,]+/),
@@ -147,6 +150,10 @@ export class TourLab {
       for (const { name } of await this.#query<{ name: string }>(region, searches.join(' union ')))
         if (!report.includes(`directory: ${name} of `) && !polymorphic.includes(name))
           leaks.push(`${name} in ${region}`)
+      if ((await this.#query(region, searches.slice(withColumn.length).join(' union '))).length > 0) continue
+      // The tours themselves have switched on the log of all statements.
+      const found = await marksIn(join(this.#data, 'state', region), marks, (name) => name.startsWith('postgres.log'))
+      leaks.push(...found.values().map((mark) => `"${mark}" in a file of ${region}`))
     }
     return leaks
   }
