@@ -39,11 +39,15 @@ begin
   foreach tenant in array array[becomes, was] loop
     if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
   end loop;
-  if becomes is null and was <> '0'::bigint and exists (select from meridian.restricted where low <= was and (high is null or was < high)) then
-    raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
+  if becomes is null and was <> '0'::bigint then
+    if exists (select from meridian.restricted where width_bucket(was, bounds) % 2 = 1) then
+      raise exception using errcode = case when meridian.would_be_caught('0A000') then 'P0004' else '0A000' end,
       message = pg_catalog.concat(pg_catalog.format('meridian: a row of %s cannot become global, because its tenant %s has a residency rule', root, was), case when meridian.would_be_caught('0A000') then pg_catalog.format(' (SQLSTATE %s)', '0A000') end),
       detail = 'Reason: restricted-row-to-global.',
       hint = 'Delete the row, and insert a new one with what every region may store.', table = root::text;
+    elsif current_setting('transaction_isolation') in ('repeatable read', 'serializable') and exists (select from meridian.restricted where xmax <> '0') then
+      perform meridian.refuse('TOKEN_MISMATCH', 'The residency rules have changed since this transaction began.');
+    end if;
   end if;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
   if reference is not null and not meridian.holds_all(part) then
@@ -6352,8 +6356,9 @@ CREATE TABLE meridian.restore_point (
 );
 
 CREATE TABLE meridian.restricted (
-    low bigint NOT NULL,
-    high bigint
+    single boolean DEFAULT true NOT NULL,
+    bounds bigint[] NOT NULL,
+    CONSTRAINT restricted_single_check CHECK (single)
 );
 
 CREATE UNLOGGED SEQUENCE meridian.revoked
@@ -6727,7 +6732,7 @@ ALTER TABLE ONLY meridian.restore_point
     ADD CONSTRAINT restore_point_pkey PRIMARY KEY (name);
 
 ALTER TABLE ONLY meridian.restricted
-    ADD CONSTRAINT restricted_pkey PRIMARY KEY (low);
+    ADD CONSTRAINT restricted_pkey PRIMARY KEY (single);
 
 ALTER TABLE ONLY meridian.role_record
     ADD CONSTRAINT role_record_pkey PRIMARY KEY (single);

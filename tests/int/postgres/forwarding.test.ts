@@ -234,7 +234,9 @@ it('copies rows of a local tenant, and stores no row of the restricted one', asy
   const copy = async (database: string, rows: string) => {
     const peer = await rawSession(app.port, database)
     const data = [message(CLIENT.copyData, Buffer.from(rows)), message(CLIENT.copyDone)]
-    peer.socket.write(Buffer.concat([query('copy accounts (tenant, note) from stdin csv;\n'), ...data]))
+    peer.socket.write(
+      Buffer.concat([query('copy accounts (tenant, note) from stdin csv; /* of */ ; -- a file'), ...data]),
+    )
     const got = await answers(peer, isReady)
     peer.end()
     return got

@@ -145,7 +145,13 @@ it('a lock that times out at the home leaves no value of its key', async () => {
 })
 
 it('no row of a tenant that is restricted to the home becomes global, until the rule is lifted', async () => {
+  const early = await proxies.us.connect('shop/60')
+  await early.query(`insert into leads (tenant, body) values (60, 'early')`)
+  await early.query('begin isolation level repeatable read')
+  await early.query('select from leads where tenant = 60')
   await restrict(60, 'us')
+  expect(await failure(early, 'update leads set tenant = null where tenant = 60')).toMatch(/^40001/)
+  await early.query('rollback')
   const app = await proxies.us.connect()
   await app.query(`insert into leads (tenant, body) values (1, 'public'), (60, $1)`, [markFor('a lead')])
   const release = (tenant: number) => app.query(`update leads set tenant = null where tenant = ${tenant}`)
@@ -157,5 +163,5 @@ it('no row of a tenant that is restricted to the home becomes global, until the 
   )
   expect(await storedIn('eu')).toEqual([])
   await regions.until('the rule is lifted', () => regions.command('tenant restrict shop/60 --lift'), MOVE_ABORTED)
-  await regions.until('the row can become global', async () => (await release(60)).rowCount === 1)
+  await regions.until('the row can become global', async () => (await release(60)).rowCount === 2)
 })

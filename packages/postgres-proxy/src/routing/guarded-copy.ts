@@ -7,8 +7,10 @@ import type { KeyType } from '@meridian/topology'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { asBytes, CLIENT, message, SERVER } from '../wire/messages.ts'
 
-/** The setting with the tenant of a skipped row, as an array, which can hold NULL and an empty text. */
+/** The setting with the tenant of a skipped row, as an array, which can hold an empty text. */
 const SKIPPED = `'meridian.skipped'`
+/** What may follow a statement: its semicolon, and then further ones and comments. It is searched in the last characters. */
+const TAIL = { pattern: /;(?:[\s;]|--[^\n]*(?:\n|$)|\/\*(?:[^*]|\*(?!\/))*\*\/)*$/, characters: 4096 }
 
 /**
  * Returns a Query that runs a COPY FROM STDIN without the rows of tenants that the database does not own, and then fails if
@@ -21,10 +23,11 @@ export function guardedCopy(sql: string, tenantColumn: string, type: KeyType): B
   // `meridian.admit` raises the fence's own error. If the tenant has just moved here, it returns instead, and `meridian.refuse`
   // asks the client to retry.
   const refusal = `meridian.refuse('NOT_LEADER', meridian.admit((skipped::${type}[])[1])::pg_catalog.text)`
-  // The line break ends a `--` comment with which the client's text may end.
+  const copy = sql.slice(0, -TAIL.characters) + sql.slice(-TAIL.characters).replace(TAIL.pattern, '')
+  // A row without a tenant is global, so every region may store it. The line break ends a `--` comment with which the client's text may end.
   return message(
     CLIENT.query,
-    `${sql.trimEnd().replace(/;$/, '')}\nwhere case when meridian.owns(${tenant}) then true else ${skip} end;
+    `${copy}\nwhere case when ${tenant} is null or meridian.owns(${tenant}) then true else ${skip} end;
     select ${refusal} from pg_catalog.current_setting(${SKIPPED}, true) skipped where skipped <> ''`,
   )
 }

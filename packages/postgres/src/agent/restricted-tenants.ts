@@ -10,14 +10,13 @@ import type { Feature } from './features.ts'
 
 const PAUSE_MS = 200
 
-const boundsOf = memo((assignments: readonly Assignment[], type: KeyType): string =>
-  JSON.stringify(union(assignments.filter((each) => each.isRestricted)).flatMap((keys) => tenantsIn(type, keys) ?? [])),
-)
+/** As JSON, which can be compared. */
+const boundsOf = memo((assignments: readonly Assignment[], type: KeyType): string => {
+  const ranges = union(assignments.filter((each) => each.isRestricted)).flatMap((keys) => tenantsIn(type, keys) ?? [])
+  return JSON.stringify(ranges.flatMap(({ low, high }) => (high === undefined ? [low] : [low, high])))
+})
 
-const STORE = `with wanted as (select * from json_populate_recordset(null::meridian.restricted, $1)),
-    gone as (delete from meridian.restricted where low not in (select low from wanted))
-  insert into meridian.restricted as r table wanted
-    on conflict (low) do update set high = excluded.high where r.high is distinct from excluded.high`
+const STORE = 'update meridian.restricted set bounds = $1 where bounds <> $1'
 
 /**
  * Tells the fence which tenants have a residency rule, so that it lets none of their rows become global. A standby keeps the
@@ -35,7 +34,9 @@ export function restrictedTenants(run: AgentRun): Feature {
     poll: async () => {
       const wanted = bounds()
       if (wanted === undefined) return 'settled'
-      failure = await session.forSteps.use((db) => db.query(STORE, [wanted])).then(() => undefined, messageOf)
+      failure = await session.forSteps
+        .use((db) => db.query(STORE, [JSON.parse(wanted)]))
+        .then(() => undefined, messageOf)
       return failure === undefined ? 'settled' : 'unfinished'
     },
   }

@@ -77,7 +77,15 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
   const dataFolder = join(temporary.path, 'data')
   const passwordFile = join(temporary.path, 'password')
   const { command, args, cwd, account } = serverCommand(join(programs.bin, 'postgres'), temporary.path)
-  const child = serverProcess('postgres', command, args, cwd, { HOME: temporary.path }, account)
+  // Many container images leave a superuser's password there, which no stream may use.
+  const child = serverProcess(
+    'postgres',
+    command,
+    args,
+    cwd,
+    { HOME: temporary.path, PGPASSWORD: 'of another role' },
+    account,
+  )
   const clients: Client[] = []
   const tls = options.tls === true ? await selfSigned(temporary.path) : undefined
   const secure = tls === undefined ? '' : `&sslmode=verify-full&sslrootcert=${encodeURIComponent(tls.file)}`

@@ -5,7 +5,7 @@ import { asStateOwner } from '../cluster/this-machine.ts'
 const WHILE_BEHIND =
   'The keepers go on. Start each machine that they wait for, and read the log of its keeper, or revoke it too.'
 const AFTERWARDS =
-  'Copy certs/ to your safe place again, change the passwords of the pools, and give the applications the output of ' +
+  'Unless it has left for good, replace it. Copy certs/ to your safe place again, change the passwords of the pools, and give the applications the output of ' +
   '"meridian certs root show".'
 
 export interface EndedAccess {

@@ -51,7 +51,10 @@ export async function checkLost(topology: Topology, lost: MachineId): Promise<vo
   const ports = regionPorts(topology.basePort, region.slot)
   const answers = await Promise.all([ports.globalPeer, ports.server(1)].map((port) => tcpOpen(machine.address, port)))
   if (answers.includes(true))
-    throw new MeridianError('REGION_BUSY', `${machine.folder} still runs at ${machine.address}. Stop it for good`)
+    throw new MeridianError(
+      'REGION_BUSY',
+      `${machine.folder} still runs at ${machine.address}. Stop it for good, or block it in your firewalls`,
+    )
 }
 
 /** Lets the surviving etcd clusters replace the lost members by this machine's empty ones. This runs before they start. */

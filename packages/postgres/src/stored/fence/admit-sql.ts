@@ -60,7 +60,7 @@ export const NOW_MS = `date_part('epoch', clock_timestamp()) * 1000`
 const IS_CALM = `${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%'`
 
 const REGROUPED = `pg_sequence_last_value('meridian.regrouped')`
-const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatable read', 'serializable')`
+export const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatable read', 'serializable')`
 
 /** Refuses a negative tenant with an error that clients do not retry, because no region owns such a tenant. */
 const NEGATIVE = `

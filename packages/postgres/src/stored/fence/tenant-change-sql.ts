@@ -4,7 +4,7 @@ import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { raiseSql } from '../refusals.ts'
 import { hasSeveralParentsSql, recordedColumn } from '../sql/kind-sql.ts'
-import { exactly, tagSql } from './admit-sql.ts'
+import { exactly, HAS_OLD_SNAPSHOT, tagSql } from './admit-sql.ts'
 import { FENCE_LOCKS } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
 
@@ -75,8 +75,10 @@ create unlogged table if not exists meridian.tenant_change_count (
   last_ms bigint not null,
   primary key (tenant, other, relation)
 );
--- The tenants that have a residency rule, from low up to but without high. The agent keeps it.
-create table if not exists meridian.restricted (low ${type}${exactly(type)} primary key, high ${type}${exactly(type)});
+-- The bounds begin and end in turn the ranges of tenants that have a residency rule. The agent keeps them. They are in one
+-- row, whose xmax tells an old snapshot that they have changed.
+create table if not exists meridian.restricted (single boolean primary key default true check (single), bounds ${type}[]${exactly(type)} not null);
+insert into meridian.restricted (bounds) select '{}' where not exists (select from meridian.restricted);
 -- This trigger checks at the commit that the database still owns the tenants that admit_change has admitted.
 do $$ begin
   if not exists (select from pg_trigger where tgrelid = 'meridian.tenant_change'::regclass) then
@@ -153,8 +155,12 @@ begin
   foreach tenant in array array[becomes, was] loop
     if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
   end loop;
-  if becomes is null and was <> ${home} and exists (select from meridian.restricted where low <= was and (high is null or was < high)) then
-    ${raiseSql('restricted-row-to-global', { table: 'root', from: 'was' })}, table = root::text;
+  if becomes is null and was <> ${home} then
+    if exists (select from meridian.restricted where width_bucket(was, bounds) % 2 = 1) then
+      ${raiseSql('restricted-row-to-global', { table: 'root', from: 'was' })}, table = root::text;
+    elsif ${HAS_OLD_SNAPSHOT} and exists (select from meridian.restricted where xmax <> '0') then
+      perform meridian.refuse('TOKEN_MISMATCH', 'The residency rules have changed since this transaction began.');
+    end if;
   end if;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
   if reference is not null and not meridian.holds_all(part) then

@@ -44,7 +44,7 @@ const FILE_PREFIX = `'meridian_' || (select oid from pg_database where datname =
  * `connect_stream` gives a subscription the connection parameters `fields`, and returns false if it cannot write the file. libpq
  * ignores a file that others may read, and only a program can give it that mode. The file names the server's start, so that it is
  * written again in a clone, whose files may have another mode. `require_auth` keeps what `password_required` is for: the stream
- * cannot log in as the server's own account.
+ * cannot log in as the server's own account. The empty password keeps libpq from preferring the server's PGPASSWORD to the file.
  *
  * @param asSuperuser the attributes of a SECURITY DEFINER function
  */
@@ -85,6 +85,6 @@ begin
   end if;
   execute format('alter subscription %I connection %L', stream, (
     select string_agg(format('%s=''%s''', key, regexp_replace(value, '[''\\\\]', '\\\\\\&', 'g')), ' ' order by key)
-    from jsonb_each_text(fields) where key ~ '^[a-z_]+$'));
+    from jsonb_each_text(fields) where key ~ '^[a-z_]+$') || ' password = ''''');
   return true;
 end $body$;`
