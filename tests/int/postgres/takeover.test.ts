@@ -144,9 +144,11 @@ describe('the SQL of the lost transactions', () => {
     expect(await us.sql(read)).not.toEqual(expected)
     const lost = await regions.lost()
     expect(new Set(lost.map(({ id }) => id)).size).toBe(4)
-    const sql = await regions.command('quarantine list shop --sql')
+    const list = (args: string) =>
+      regions.until('a complete list', () => regions.command(`quarantine list ${args}`), ['FINDINGS'])
+    const sql = await list('shop --sql')
     expect(sql.match(/^BEGIN;$/gm)).toHaveLength(4)
-    expect(JSON.parse(await regions.command('quarantine list shop/other --json')).transactions).toEqual([])
+    expect(JSON.parse(await list('shop/other --json')).transactions).toEqual([])
     await eu.sql(sql)
     expect(await eu.sql(read)).toEqual(expected)
   })

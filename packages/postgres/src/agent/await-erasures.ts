@@ -35,7 +35,8 @@ async function endedErasures({ pool, servers }: Region, keyspace: string, signal
   }
   return Promise.any(servers.map(ask)).catch(({ errors }: AggregateError) => {
     // During an upgrade, the agents come first, and servers of the previous release tell them nothing.
-    if (errors.some((error) => isMeridianError(error, 'FORBIDDEN'))) return []
+    if (errors.some((error) => isMeridianError(error, 'FORBIDDEN') || isMeridianError(error, 'VERSION_MISMATCH')))
+      return []
     throw new MeridianError(
       'UNAVAILABLE',
       `it may be a backup, and the cluster does not list the erased tenants: ${messageOf(errors[0])}`,

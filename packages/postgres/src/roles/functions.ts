@@ -1,4 +1,4 @@
-import { STREAM_FUNCTIONS, streamFunctionsSql } from '../stored/sql/stream-login-sql.ts'
+import { STREAM_FUNCTIONS, streamFunctionsSql } from '../db/stream-login-sql.ts'
 import { ADDRESS_RULES_BODY } from './address-rules.ts'
 import {
   copyComment,

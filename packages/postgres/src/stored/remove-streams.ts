@@ -4,9 +4,9 @@ import type { NodeId } from '@meridian/topology'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName } from '../db/quoting.ts'
+import { alterStream } from '../db/stream-login-sql.ts'
 import { signatureOf, STREAM_NAME_PATTERN } from './names.ts'
 import { DROP_COPY_ORIGINS } from './own-writes.ts'
-import { alterStream } from './sql/stream-login-sql.ts'
 import { unpinStreamSettings } from './stream-settings.ts'
 
 // Stops and drops Meridian's streams: the subscriptions and replication slots between the databases of different regions.

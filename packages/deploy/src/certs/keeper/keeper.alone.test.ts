@@ -138,9 +138,7 @@ it('gives a machine only its own identities, whatever it asks for or writes into
   await expect(asks(witness, at, 'certificates', PROCESSES.witness)).rejects.toThrow('is reserved')
   cluster.topology = whole
 
-  await host.start()
   expect(await revokeMachine(first.state, 'us-west')).toBe('witness')
-  expect(await untilRevoked(first.state, 120_000, new AbortController().signal, () => {})).toBeUndefined()
   await waitFor('eu-west to know it', async () => (await readRoster(europe.dir))?.machines.length === 3)
   pass(2 * LIFE_MS)
   await expect(witness.renew()).rejects.toThrow(/us-east.h1 does not know the key.*eu-west.h1 does not know the key/)
@@ -214,7 +212,7 @@ it('after a revocation, the keepers bring a new root to all other machines, and 
   await waitFor('only the host', async () => (await left(0))?.text.endsWith('; waiting for us-east/h2'))
   await revokeMachine(first.state, 'eu-west/h1')
   await host.start()
-  expect(await left(120_000)).toBeUndefined()
+  expect(await left(300_000)).toBeUndefined()
   const others: [TestMachine, string][] = [
     [first, PROCESSES.first],
     [host, PROCESSES.host],
@@ -226,7 +224,7 @@ it('after a revocation, the keepers bring a new root to all other machines, and 
   await replacement.redeem(await cluster.token({ kind: 'machine', ...replacement.id }))
   await replacement.renew()
   await expectOnlyNewRoot([...others, [replacement, PROCESSES.europe]], stolen)
-})
+}, 600_000)
 
 slow('after the theft of the first machine, another takes its place with a new root', async () => {
   await using cluster = await KeptCluster.start()

@@ -1,5 +1,5 @@
+import { alterStreamSql } from '../../db/stream-login-sql.ts'
 import { GLOBAL_ROWS_STREAM, GLOBAL_ROWS_KEY } from './readers-sql.ts'
-import { alterStreamSql } from './stream-login-sql.ts'
 
 // Sends marks: numbered heartbeat rows that the agent of a database writes several times a second into all its streams (the
 // subscriptions of other regions). Marks arrive in commit order, so a subscriber learns how far it has come, and detects

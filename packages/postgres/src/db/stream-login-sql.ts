@@ -1,4 +1,4 @@
-import { quoteText } from '../../db/quoting.ts'
+import { quoteText } from './quoting.ts'
 
 // Keeps the agent's password out of `pg_subscription`, from where it would reach every dump and every member of
 // `pg_read_all_data`. A stream reads it from a password file in the server's data folder instead.
