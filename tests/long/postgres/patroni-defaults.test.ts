@@ -12,6 +12,7 @@ import { startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
 import { freeBasePort, freePort, startEtcd, tempDir, waitFor } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { TABLES_SQL, USERS } from '../../../packages/drill/src/workload/postgres/all/tables.ts'
+import { allowingFirst } from '../../support/allow-everywhere.ts'
 import { CommandError, MOVE_ABORTED, untilWith } from '../../support/command-error.ts'
 import { startPatroni } from '../../support/patroni.ts'
 import type { Patroni } from '../../support/patroni.ts'
@@ -109,8 +110,9 @@ it(
     const init = `init ${urls.us} --region us-east --tables ${tablesFile} --base-port ${basePort} ${here}`
     const [, token] = /--token (\S+)/.exec(await command('us', init)) ?? []
     await command('eu', `join --token ${token} --region eu-west --database ${urls.eu} ${here}`)
+    const operator = allowingFirst((line, exits) => command('us', line, exits))
     for (const line of [`move shop/${EU}`, `move shop/${RESTRICTED}`, `restrict shop/${RESTRICTED}`])
-      await until(line, () => command('us', `tenant ${line} --to eu-west`), MOVE_ABORTED)
+      await until(line, () => operator(`tenant ${line} --to eu-west`), MOVE_ABORTED)
 
     const proxy = (slot: number, tenant: string): string =>
       `postgres://app@127.0.0.1:${regionPorts(basePort, slot).proxy(1)}/shop%2F${tenant}`
