@@ -57,8 +57,8 @@ export class SessionRouter implements RouterView {
   #counter = new StatementCounter()
   /** One entry for each unanswered write: its look-up, if a single look-up is all that names its tenant. See `refused`. */
   #writing: (string | undefined)[] = []
-  /** The facts that were fetched for the current statement, and its last verdict. Both are dropped when it is sent. */
   readonly guardedAnswers = new GuardedAnswers()
+  /** The facts that were fetched for the current statement, and its last verdict. Both are dropped when it is sent. */
   #pending: PendingStatement | undefined
   #admitted: Admitted | undefined
   /** Creates `#pending` on demand, because only some statements need facts to be fetched. */

@@ -1,6 +1,6 @@
 import { messageOf } from '@meridian/topology'
 import { union } from '../db/key-sets.ts'
-import { tenantsIn } from '../db/keys.ts'
+import { tenantBounds } from '../db/keys.ts'
 import { memo } from '../db/memo.ts'
 import type { KeyType } from '../db/keys.ts'
 import type { Watch } from '../pulse/watch.ts'
@@ -11,10 +11,9 @@ import type { Feature } from './features.ts'
 const PAUSE_MS = 200
 
 /** As JSON, which can be compared. */
-const boundsOf = memo((assignments: readonly Assignment[], type: KeyType): string => {
-  const ranges = union(assignments.filter((each) => each.isRestricted)).flatMap((keys) => tenantsIn(type, keys) ?? [])
-  return JSON.stringify(ranges.flatMap(({ low, high }) => (high === undefined ? [low] : [low, high])))
-})
+const boundsOf = memo((assignments: readonly Assignment[], type: KeyType): string =>
+  JSON.stringify(tenantBounds(type, union(assignments.filter((each) => each.isRestricted)))),
+)
 
 const STORE = 'update meridian.restricted set bounds = $1 where bounds <> $1'
 

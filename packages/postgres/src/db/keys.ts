@@ -57,6 +57,16 @@ const LISTED_MAX = 8
  */
 const TEXT_BOUNDS_MAX = 64
 
+/**
+ * The values that begin and end these ranges in turn, so a tenant is inside a range if it has reached an odd number of them.
+ *
+ * @param joined a result of `union`
+ */
+export const tenantBounds = (type: KeyType, joined: readonly KeyRange[]): string[] =>
+  joined
+    .flatMap((range) => tenantsIn(type, range) ?? [])
+    .flatMap(({ low, high }) => (high === undefined ? [low] : [low, high]))
+
 /** As {@link rangeCondition}, for any number of ranges. Its cost for a row grows with the logarithm of that number. */
 export function rangesCondition(type: KeyType, column: string, ranges: readonly KeyRange[]): string {
   const joined = union(ranges)
@@ -64,10 +74,7 @@ export function rangesCondition(type: KeyType, column: string, ranges: readonly 
   if (first === undefined || last === undefined) return '(false)'
   if (column === NO_TENANT) return rangeCondition(type, column, first)
   if (joined.length <= LISTED_MAX) return `(${joined.map((range) => rangeCondition(type, column, range)).join(' or ')})`
-  // The bounds begin and end ranges in turn, so a tenant is inside a range if it has reached an odd number of them.
-  const bounds = joined
-    .flatMap((range) => tenantsIn(type, range) ?? [])
-    .flatMap(({ low, high }) => (high === undefined ? [low] : [low, high]))
+  const bounds = tenantBounds(type, joined)
   return `(${rangeCondition(type, column, { start: first.start, end: last.end })} and ${boundsReachedSql(type, column, bounds)} % 2 = 1)`
 }
 

@@ -30,13 +30,12 @@ export const alterStreamSql = (name: string, action: StreamAction): string =>
 export const alterStream = (name: string, action: StreamAction): string =>
   `do ${quoteText(`begin ${alterStreamSql(quoteText(name), action)} end`)}`
 
+const DATABASE = '(select oid from pg_database where datname = current_database())'
+
 const CHECK_OWNER = `select rolsuper into is_superuser from pg_subscription join pg_roles r on r.oid = subowner
-    where subname = stream and subdbid = (select oid from pg_database where datname = current_database())
+    where subname = stream and subdbid = ${DATABASE}
       and pg_has_role(session_user, subowner, 'usage');
   if not found then raise undefined_object using message = format('meridian: you own no subscription %I', stream); end if;`
-
-/** The beginning of the names of this database's password files. */
-const FILE_PREFIX = `'meridian_' || (select oid from pg_database where datname = current_database()) || '_'`
 
 /**
  * Creates the functions. They trust none of their arguments.
@@ -61,7 +60,7 @@ create function meridian.connect_stream(stream name, fields jsonb, password text
   set standard_conforming_strings = on as $body$
 declare
   is_superuser boolean;
-  file text := ${FILE_PREFIX} || left(encode(sha256(convert_to(concat(fields -> 'host', fields -> 'port', fields -> 'user'), 'UTF8')), 'hex'), 16) || '.pgpass';
+  file text := 'meridian_' || ${DATABASE} || '_' || left(encode(sha256(convert_to(concat(fields -> 'host', fields -> 'port', fields -> 'user'), 'UTF8')), 'hex'), 16) || '.pgpass';
   content text := format(e'# %s\\n*:*:*:*:%s\\n', extract(epoch from pg_postmaster_start_time()), regexp_replace(password, '[:\\\\]', '\\\\\\&', 'g'));
   ignored text;
 begin

@@ -76,8 +76,6 @@ class Keeper implements AsyncDisposable {
   #followedMs = performance.now()
   #told = ''
   readonly #lead: RevocationLead
-  /** Whether the last look has found a revocation. Then each look begins a round, and so does the first after its end. */
-  #isRevoking = false
 
   constructor(options: KeeperOptions) {
     this.#options = {
@@ -93,15 +91,15 @@ class Keeper implements AsyncDisposable {
     const { topology, topologyFile, everyMs } = this.#options
     this.#topology = await topology().catch(() => undefined)
     await this.#tendPorts()
-    let last = { atMs: -Infinity, changedMs: NaN }
+    let last = { atMs: -Infinity, changedMs: NaN, isRevoking: false }
     const roundIfDue = async (): Promise<void> => {
       const { mtimeMs: changedMs = 0 } = (await stat(topologyFile).catch(() => undefined)) ?? {}
       // A damaged roster is told by the next round.
       const isRevoking = (await readRoster(this.#dir).catch(() => undefined))?.revocation !== undefined
-      const isUrgent = isRevoking || this.#isRevoking || changedMs !== last.changedMs
-      this.#isRevoking = isRevoking
+      // During a revocation each look begins a round, and so does the first after its end.
+      const isUrgent = isRevoking || last.isRevoking || changedMs !== last.changedMs
       if (!isUrgent && performance.now() - last.atMs < (everyMs ?? this.#roundMs)) return
-      last = { atMs: performance.now(), changedMs }
+      last = { atMs: performance.now(), changedMs, isRevoking }
       await this.#round().catch((error: unknown) => this.#tell([messageOf(error)]))
     }
     // A round may wait for other machines, and the ports must not.

@@ -73,12 +73,15 @@ const SIGNS = `
     (select wall_ms from meridian.mark where term = ''), 0) last_ms
   where ended_ms is null and id <> ${BOOT_ID_SQL}`
 
-function standingOf({ standing, isUpgraded, lostSlots, isOtherSystem, isPromoted }: Signs): Standing {
+/** A physical standby has its primary's system identifier, so with another one, the new timeline does not come from a promotion. */
+const isPromotion = ({ isPromoted, isOtherSystem }: Signs): boolean => isPromoted && !isOtherSystem
+
+function standingOf(signs: Signs): Standing {
+  const { standing, isUpgraded, lostSlots } = signs
   // `standing` is that of the previous boot. Another restart does not clear the suspicion of a restore.
   if (standing === 'behind' || standing === 'restored') return standing
-  // A promotion inside the region is no restore. Whoever operates that failover chooses how much it may lose. A physical standby
-  // has its primary's system identifier, so with another one, the new timeline does not come from a promotion.
-  if (isPromoted && !isOtherSystem) return standing
+  // A promotion inside the region is no restore. Whoever operates that failover chooses how much it may lose.
+  if (isPromotion(signs)) return standing
   if (lostSlots) return 'restored'
   return isUpgraded ? 'resumed' : 'started'
 }
@@ -93,7 +96,7 @@ export async function presentStanding(db: Database): Promise<Standing> {
 /** The evidence that the database was restored, as long as no agent and no {@link rejoin} has recorded this start. */
 export async function unrecordedRestore(db: Database): Promise<'recovery target' | 'lost slots' | undefined> {
   const [signs] = await rows<Signs>(db, SIGNS)
-  if (signs === undefined || (signs.isPromoted && !signs.isOtherSystem)) return undefined
+  if (signs === undefined || isPromotion(signs)) return undefined
   if (signs.hasRecovered) return 'recovery target'
   return signs.lostSlots ? 'lost slots' : undefined
 }
@@ -105,7 +108,7 @@ export async function unrecordedRestore(db: Database): Promise<'recovery target'
  */
 export async function mayBeRestored(db: Database, hasSeen: boolean): Promise<boolean> {
   const [signs] = await rows<Signs>(db, SIGNS)
-  if (signs !== undefined) return !hasSeen && signs.id !== '' && !(signs.isPromoted && !signs.isOtherSystem)
+  if (signs !== undefined) return !hasSeen && signs.id !== '' && !isPromotion(signs)
   return (await value(db, 'select rejoins from meridian.boot where ended_ms is null')) === true
 }
 
@@ -144,7 +147,7 @@ export function recordBoot(db: Database, sighting?: Sighting): Promise<void> {
  */
 async function beginBoot(db: Database, signs: Signs, hasAllSighted: boolean): Promise<void> {
   const { id, lastMs, lostSlots, isOtherSystem, hasNewOids, newTimelines } = signs
-  const isPromoted = signs.isPromoted && !isOtherSystem
+  const isPromoted = isPromotion(signs)
   const isInPlace = !lostSlots && !isOtherSystem && !hasNewOids && newTimelines === 0
   const isWhole = (isInPlace && (id === '' || hasAllSighted)) || (await value(db, WAS_SHUT_DOWN)) === true
   // After two promotions, a clean shutdown would be that of the server in between, which may have lost commits itself.
