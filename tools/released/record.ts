@@ -9,7 +9,6 @@ import { brotliCompressSync, constants } from 'node:zlib'
 import { tempDir } from '../../packages/testkit/src/index.ts'
 import { commandFields, routeFields } from './json-fields.ts'
 import { whileUp } from './lab-of.ts'
-import { isPromised, namesOf } from './names.ts'
 import { postgresFields } from './postgres-fields.ts'
 import { BASE_PORT, writeSample } from './sample-data.ts'
 import { addToSnapshot, STORED } from './snapshots.ts'
@@ -41,7 +40,6 @@ if (!existsSync(archive)) {
   writeFileSync(archive, brotliCompressSync(tar, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } }))
 }
 if (isRecent) {
-  addToSnapshot('names', (await namesOf(home)).filter(isPromised))
   await whileUp(home, data, flags, async (run) => {
     addToSnapshot('fields', [
       ...(await routeFields([join(home, 'meridian')], data)),

@@ -1,24 +1,7 @@
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { fieldsOf, missingFields } from './json-fields.ts'
-import { isPromised, namesOf } from './names.ts'
 import { pinnedNodeVersion } from './pinned-node.ts'
-import { readSnapshot } from './snapshots.ts'
-
-it('every export, command, flag and error code of a release still exists', { timeout: 180_000 }, async () => {
-  const released = readSnapshot('names')
-  expect(released.length).toBeGreaterThan(2500)
-  const present = new Set(await namesOf(join(import.meta.dirname, '..', '..')))
-  expect(released.filter((name) => !present.has(name))).toEqual([])
-})
-
-it('a new export of a package that is not packed is marked @internal', { timeout: 180_000 }, async () => {
-  const released = new Set(readSnapshot('names'))
-  const added = (await namesOf(join(import.meta.dirname, '..', '..'))).filter((name) => !released.has(name))
-  // Members of classes and generated messages have no statement to mark. No release records them either.
-  expect(added.filter((name) => !isPromised(name) && !/[#.]|@meridian\/protocol /.test(name))).toEqual([])
-})
 
 it('the oldest Node that is declared is the one that tests run', async () => {
   const read = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')

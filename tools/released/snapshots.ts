@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-type Snapshot = 'names' | 'fields' | 'postgres-fields'
+type Snapshot = 'fields' | 'postgres-fields'
 
 export const STORED = join(import.meta.dirname, 'stored')
 

@@ -11,11 +11,8 @@ export type { KeyPath } from './input/key-path.ts'
 export type { Environment, GlobalOptions } from './program/global-options.ts'
 export { Interrupts } from './program/interrupts.ts'
 export type { InterruptName } from './program/interrupts.ts'
-/** @internal */
 export { isFinal, readOutage } from './commands/outage/report.ts'
-/** @internal */
 export type { OutageReport } from './commands/outage/report.ts'
-/** @internal */
 export { OUTCOME_TITLES, outageReportLines, outageSummary, outcomeRows } from './commands/outage/print.ts'
 export { findPlaces } from './connection/place.ts'
 export type { Place } from './connection/place.ts'
@@ -52,11 +49,7 @@ export { addPolicyOptions, followRollout, policyOf, putTexts, rolloutCalls } fro
 export type { PolicyOptions } from './commands/rollout/options.ts'
 export { isUnderWay } from './commands/rollout/print.ts'
 export { showRolloutStatus } from './commands/rollout/status.ts'
-/** @internal */
 export { addPostgresCommands } from './commands/postgres/commands.ts'
-/** @internal */
 export { addRestorePointCommands } from './commands/restore-point/commands.ts'
-/** @internal */
 export { addSchemaCommands } from './commands/schema/commands.ts'
-/** @internal */
 export { FROZEN_PHASES } from './change/transfer-progress.ts'

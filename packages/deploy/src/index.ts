@@ -33,9 +33,7 @@ export { render, RENDERED_MARK } from './render.ts'
 export type { RenderOptions } from './render.ts'
 export { renderDeployment } from './formats/deployment.ts'
 export { globalVoterName, natsName, nodeName, regionMemberName, regionPortUses, serverName } from './render/layout.ts'
-/** @internal */
 export { PROXY_PROCESSES_MAX } from './config-fields.ts'
-/** @internal */
 export { certificateName } from './tls-folder.ts'
 export { agentName, proxyName } from './render/postgres-places.ts'
 export { refusePortMoves } from './port-moves.ts'
@@ -93,9 +91,7 @@ export { WanMatrix, loadWanMatrix, parseWanMatrix } from './wan/wan-matrix.ts'
 export type { WanRegion } from './wan/wan-matrix.ts'
 export { fsyncProbe } from './machine/fsync-probe.ts'
 export * from './deprecated.ts'
-/** @internal */
 export { StartPatience } from './start-patience.ts'
-/** @internal */
 export {
   firstTopology,
   withAddress,
@@ -106,33 +102,18 @@ export {
   withRegion,
   withWitness,
 } from './topology-growth.ts'
-/** @internal */
 export type { NewDatabase, NewHost } from './topology-growth.ts'
-/** @internal */
 export { changeComplaints, parseRecorded } from './topology-change.ts'
-/** @internal */
 export { followsRecord, storeTopology } from './stored-topology.ts'
-/** @internal */
 export { plannedMembers, serverAddresses } from './planned-members.ts'
-/** @internal */
 export type { PlannedMember } from './planned-members.ts'
-/** @internal */
 export type { OpenTopologySource } from './follow-record.ts'
-/** @internal */
 export { secretsOf } from './secrets-folder.ts'
-/** @internal */
 export { MACHINE_UNIT_FILE, machineSandbox, machineUnit } from './formats/machine-unit.ts'
-/** @internal */
 export { openLog } from './log-file.ts'
-/** @internal */
 export { lockHolder } from './world-lock.ts'
-/** @internal */
 export { poolSizeComplaints, siteName } from './sites.ts'
-/** @internal */
 export { pairKey } from './wan/wan-matrix.ts'
-/** @internal */
 export { dismissSpare, installedProgram, isSpare, waitForPromotion } from './spare.ts'
-/** @internal */
 export { respawnAfterCrash } from './respawn.ts'
-/** @internal */
 export { singlePoints } from './single-points.ts'

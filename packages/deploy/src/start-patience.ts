@@ -17,8 +17,6 @@ const RECOVERY = /current (?:LSN|path): .*/
  * Tells when a start has stood still for too long. It advances when a process logs a new kind of line, or the caller has
  * a new fact. Time in which a process waits for a processor does not count. A process that repeats its errors, or
  * spins, therefore still reaches the limit.
- *
- * @internal
  */
 export class StartPatience {
   readonly #limitMs: number

@@ -1,7 +1,6 @@
 export { MESSAGE_BYTES_MAX } from './bus.ts'
 export type { FeedBus } from './bus.ts'
 export { FeedSignatures } from './feed-signatures.ts'
-/** @internal */
 export { changesBetween, hasRecord } from './record-changes.ts'
 export { isIntact } from './snapshot-check.ts'
 export { SnapshotHash } from './snapshot-hash.ts'

@@ -240,12 +240,11 @@ export class GlobalView implements Disposable {
     return this.#mirror
   }
 
-  /** @internal */
   get payloads(): Pick<PayloadView, 'stored' | 'isCurrent' | 'outdated' | 'missing' | 'subscribe'> {
     return this.#payloads
   }
 
-  /** Takes the values that belong to digests from the mirror of the region, until the result is disposed. @internal */
+  /** Takes the values that belong to digests from the mirror of the region, until the result is disposed. */
   followPayloads(regional: Pick<Mirror, 'get' | 'subscribe'>): Disposable {
     const apply = (): void => {
       this.#apply(this.#payloads.afterRegional(regional))

@@ -1,5 +1,4 @@
 export type { AccessRecord } from './access/access-record.ts'
-/** @internal */
 export { changeAccess } from './access/access-store.ts'
 export { accessHandlers } from './access/handlers.ts'
 export { askIssuer } from './access/issuer-calls.ts'
@@ -22,9 +21,7 @@ export type { DrillResult } from './drill/drill-records.ts'
 export { JobDriver } from './job/job-driver.ts'
 export { Jobs } from './job/jobs.ts'
 export { keyspaceDeletion } from './keyspace-deletion/delete-keyspace.ts'
-/** @internal */
 export { isHeld } from './region-lease/budget-hold.ts'
-/** @internal */
 export { rangesForPerson } from './journal/journal.ts'
 export { bootstrapGlobal } from './bootstrap.ts'
 export { globalHandlers } from './handlers.ts'
@@ -42,7 +39,6 @@ export type { JournalEntry, TakeoverEntry, TransferEntry } from './journal/journ
 export { LeaderPlacer } from './leader-placement/leader-placer.ts'
 export { forgetOpenings } from './ownership/openings.ts'
 export type { OperationMeter } from './ownership/operation-meter.ts'
-/** @internal */
 export { unlessRepeated } from './ownership/operation-record.ts'
 export { OPERATION_KEPT_MS, runJanitor } from './journal/operation-janitor.ts'
 export { ownPage } from './ownership/shard-bounds.ts'
@@ -59,21 +55,16 @@ export {
   RegionLease,
 } from './region-lease/region-lease.ts'
 export type { Bar, RegionLeaseRecord, Renewal } from './region-lease/region-lease.ts'
-/** @internal */
 export { usualLeaseMsOf } from './region-lease/region-lease.ts'
-/** @internal */
 export { STOP_LEASE_MS } from './region-lease/planned-stops.ts'
 export { RegionRemoval } from './membership/region-removal.ts'
 export { registerRegion, removedIn, removedText, wasRemoved } from './region-lease/region-registry.ts'
 export { raiseGenerations } from './restore/raise.ts'
 export { beginRestore, endRestore, KEPT_RULE_PREFIX, restoreRanges } from './restore/restore.ts'
-/** @internal */
 export { ERASED_PREFIX, erasureCodec, ERASURES_PER_CALL } from './restore/erasures.ts'
 export type { RestoredRange } from './restore/restore.ts'
 export { checkRangeCan } from './ownership/pool-checks.ts'
-/** @internal */
 export { copyText } from './transfer/transfer-lag.ts'
-/** @internal */
 export { MovePace, UNPACED_MAX } from './transfer/move-pace.ts'
 export { keepSpares } from './spares/spare-keeper.ts'
 export { openSettings } from './settings/settings-store.ts'
@@ -85,7 +76,6 @@ export { endPauses } from './takeover-pause/end-pauses.ts'
 export { presentPause } from './takeover-pause/handlers.ts'
 export { pauseOf, pauseText, toWirePause } from './takeover-pause/pause-record.ts'
 export { TAKEOVER_TIMING } from './takeover/takeover-core.ts'
-/** @internal */
 export { shownLagMs } from './takeover/takeover-plan.ts'
 export type { StandbyFacts } from './takeover/takeover-plan.ts'
 export { planWorldOf } from './transfer/plan-request.ts'
@@ -119,23 +109,13 @@ export { untilView } from './elect-while.ts'
 export { asApplied } from './ownership/ownership-service.ts'
 export { checkedReason } from './request-checks.ts'
 export { knownRegion } from './request-checks.ts'
-/** @internal */
 export { checkPermission } from './access/roles.ts'
-/** @internal */
 export { checkPeers, checkPoolIn } from './ownership/pool-checks.ts'
-/** @internal */
 export type { SynchronousRecord } from './synchronous/synchronous-record.ts'
-/** @internal */
 export { stepsWith, works } from './membership/member-steps.ts'
-/** @internal */
 export type { MemberStep } from './membership/member-steps.ts'
-/** @internal */
 export { doMemberStep } from './membership/members.ts'
-/** @internal */
 export { untilPayloads } from './elect-while.ts'
-/** @internal */
 export { isPayloadRecord } from './payload-view.ts'
-/** @internal */
 export { ERASURE_SECRET_KEY } from './restore/erasures.ts'
-/** @internal */
 export type { ReaderRecord } from './readers/reader-record.ts'

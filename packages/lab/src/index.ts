@@ -29,10 +29,7 @@ export { WORLD_FILE } from './world/world-file.ts'
 export { certificatesIn, worldCertificates } from './world/world-certificates.ts'
 export { MARKER_FILE } from './world/world-folder.ts'
 export { worldLines } from './commands/world-report.ts'
-/** @internal */
 export { ownDatabase } from './commands/own-database.ts'
-/** @internal */
 export { sampleShop } from './commands/sample-shop.ts'
-/** @internal */
 export { contextIn } from './commands/postgres-keyspace.ts'
 export * from './deprecated.ts'

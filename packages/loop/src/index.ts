@@ -2,9 +2,7 @@ export { aborted, unlessAborted } from './aborted.ts'
 export { calledBy, callOrigin } from './caller.ts'
 export type { CallOrigin } from './caller.ts'
 export { lifeLeftMs, whileOpen } from './tls/certificate-end.ts'
-/** @internal */
 export { whileTrusted } from './tls/certificate-end.ts'
-/** @internal */
 export { hasRetiredRoot } from './tls/tls-identity.ts'
 export { systemClock } from './clock.ts'
 export type { Clock } from './clock.ts'
@@ -34,7 +32,5 @@ export type { SpanFacts, TraceParent, Tracer } from './tracing.ts'
 export { withTimeLimit } from './time-limit.ts'
 export { WorkMeter } from './work-meter.ts'
 export { FileTooLargeError, readFileUpTo, SMALL_FILE_BYTES_MAX } from './read-file.ts'
-/** @internal */
 export { readFileUpToSync } from './read-file.ts'
-/** @internal */
 export { ReusedStream } from './reused-stream.ts'

@@ -20,7 +20,5 @@ export type { Machine } from './upgrade/machines.ts'
 export { planUpgrade, upgradeCluster } from './upgrade/upgrade-cluster.ts'
 export type { UpgradePlan } from './upgrade/upgrade-cluster.ts'
 export type { UpgradeTools } from './upgrade/upgrade-run.ts'
-/** @internal */
 export { changeTopology, readTopology, settleMembers } from './membership/topology-record.ts'
-/** @internal */
 export { admitMembers, promoteMembers, reopenRanges } from './membership/take-place.ts'

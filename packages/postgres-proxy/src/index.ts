@@ -2,12 +2,9 @@
 // owns its tenant.
 
 export type { Way } from './dial.ts'
-/** @internal */
 export type { Credentials } from './login/proxy-login.ts'
 export { Users } from './login/users.ts'
-/** @internal */
 export { loginsIn } from './login/users.ts'
-/** @internal */
 export type { ProxyMeter } from './meter/session-meter.ts'
 export { DEFAULT_LIMITS, PostgresProxy } from './proxy.ts'
 export type { ProxyLimits, ProxyObserver, ProxyOptions } from './proxy.ts'

@@ -148,8 +148,6 @@ export class PostgresProxy implements AsyncDisposable {
 
   /**
    * The `host:port` of the home, if the map has one.
-   *
-   * @internal
    */
   get homeAddress(): string | undefined {
     const home = this.#destinations.find(this.#destinations.homeKey)
@@ -158,8 +156,6 @@ export class PostgresProxy implements AsyncDisposable {
 
   /**
    * The number of sessions, and of logins that are becoming sessions.
-   *
-   * @internal
    */
   get takenPlaces(): number {
     return this.#sessions.size + this.#opening
@@ -168,8 +164,6 @@ export class PostgresProxy implements AsyncDisposable {
   /**
    * Carries out a cancel request that another process on the same port has received. Returns whether a session has `key`, which
    * is here the request's process id and secret.
-   *
-   * @internal
    */
   cancelOwn(key: Buffer, signal: AbortSignal): Promise<boolean> {
     return this.#cancels.cancelOwn(key, signal)

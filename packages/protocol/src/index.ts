@@ -16,14 +16,11 @@ export {
   toWireRecord,
   toWireToken,
 } from './mapping.ts'
-/** @internal */
 export { fromWireSpan, toWireSpan } from './mapping.ts'
 export { fromWireParameters, toWireParameters } from './parameter-mapping.ts'
 export { shardRecordOf } from './shard-record.ts'
 export { fromWireLoadPolicy, toWireLoadPolicy } from './load-policy.ts'
 export { compressRecords, recordsOfChunk } from './snapshot-chunk.ts'
 export { fromStoredSubject, toStoredSubject } from './subjects.ts'
-/** @internal */
 export { refusedStatementText } from './refused-statement.ts'
-/** @internal */
 export { adviceLines } from './advice-lines.ts'

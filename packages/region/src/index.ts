@@ -25,7 +25,6 @@ export { shardsStopped } from './pages/shards-stopped.ts'
 export { replicaCounts, replicasUp } from './pages/replica-counts.ts'
 export type { ReplicaCounts } from './pages/replica-counts.ts'
 export { REGION_TIMING } from './region-timing.ts'
-/** @internal */
 export { isLargeRegion } from './region-timing.ts'
 export type { LargeRegionLimits, RegionTiming } from './region-timing.ts'
 export { REGION_VIEW_PREFIXES, RegionView } from './region-view.ts'
@@ -35,10 +34,7 @@ export type { LoadChange, LoadPorts } from './load/load-keeper.ts'
 export { copyingShards, copyProgress } from './replica-move/copies.ts'
 export { PositionSurvey } from './replica-move/position-survey.ts'
 export type { PositionSurveyOptions } from './replica-move/position-survey.ts'
-/** @internal */
 export { StaleLeaders } from './node-leases/stale-leaders.ts'
-/** @internal */
 export type { StaleLeader } from './node-leases/stale-leaders.ts'
 export * from './deprecated.ts'
-/** @internal */
 export { WorkGate } from './assignments/work-gate.ts'

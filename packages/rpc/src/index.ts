@@ -21,7 +21,6 @@ export { isRunning, isServing } from './health.ts'
 export { CONCURRENT_CALLS_MAX, MESSAGE_BYTES_MAX } from './limits.ts'
 export { outsideRoles } from './refusal.ts'
 export { serve } from './server.ts'
-/** @internal */
 export { answersSent } from './server.ts'
 export { shardClient } from './shard-client.ts'
 export type { ShardClient } from './shard-client.ts'
@@ -30,5 +29,4 @@ export type { AnyHandler, Call, Caller, HandlersOf, Service } from './service.ts
 export { grpcTransport } from './grpc-transport.ts'
 export { decodeMessage, encodeMessage, receiveStamp, stampField } from './stamped-message.ts'
 export type { LoginTokens, RpcServer, ServeOptions, Transport, Via } from './transport.ts'
-/** @internal */
 export { callerContext } from './tls-credentials.ts'

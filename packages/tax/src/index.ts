@@ -31,15 +31,9 @@ export { placeOf } from './places.ts'
 export type { Place } from './places.ts'
 export * from './deprecated.ts'
 export { parseYamlTree, yamlExcess } from './yaml-tree.ts'
-/** @internal */
 export { costModel } from './tenants/cost-model.ts'
-/** @internal */
 export type { CostWorld, TenantCost } from './tenants/cost-model.ts'
-/** @internal */
 export { USAGE_EVERY_MS, USAGE_KEPT_MS, UsageHistory } from './tenants/usage-history.ts'
-/** @internal */
 export { UsageTable } from './tenants/usage-table.ts'
-/** @internal */
 export { countsOf, lostMsOf, sumOfFlows, usageOf } from './tenants/usage.ts'
-/** @internal */
 export type { Flow, Usage } from './tenants/usage.ts'

@@ -58,7 +58,6 @@ export { inForceText, parseInForce } from './parameters/value-in-force.ts'
 export type { ValueInForce } from './parameters/value-in-force.ts'
 export { formatByteSize, parseByteSize } from './text/byte-size.ts'
 export { counted, formatMs } from './text/figures.ts'
-/** @internal */
 export { firstOf } from './text/figures.ts'
 export { loadPolicyOf, MERGE_BYTES_MAX } from './ranges/load-policy.ts'
 export type { LoadPolicy } from './ranges/load-policy.ts'
@@ -125,7 +124,6 @@ export {
   sameReplication,
   STANDBYS_MAX,
 } from './ranges/range-descriptor.ts'
-/** @internal */
 export {
   budgetOf,
   DEFAULT_BUDGET_MS,
@@ -136,7 +134,6 @@ export {
   samePolicy,
   statedPolicy,
 } from './ranges/takeover-policy.ts'
-/** @internal */
 export type { MaxLag, TakeoverPolicy } from './ranges/takeover-policy.ts'
 export { hasOpenMerge, isMerging, withoutMerge } from './pages/shard-merge.ts'
 export type { MergeStep } from './pages/shard-merge.ts'
@@ -180,7 +177,6 @@ export {
   REGION_SERVERS_MAX,
   regionComplaint,
 } from './nodes/node-record.ts'
-/** @internal */
 export { isDatabaseAgent } from './nodes/node-record.ts'
 export { ABILITIES, inability, nodeCan, nodesByPool, nodesIn, poolCan, poolObjection, poolText } from './nodes/pools.ts'
 export {
@@ -338,9 +334,7 @@ export type {
 } from './ranges/ownership-moves.ts'
 export type { SplitCommand } from './ranges/cuts.ts'
 export type { MergeCommand } from './ranges/joins.ts'
-/** @internal */
 export { mayVanish } from './ranges/joins.ts'
-/** @internal */
 export { batchWeight, RANGES_PER_COMMIT_MAX } from './ranges/ownership-rules.ts'
 export { OWNERSHIP_BATCH_MAX } from './ranges/ownership-rules.ts'
 export type {
@@ -350,9 +344,7 @@ export type {
   OwnershipDecision,
   OwnershipRefusal,
 } from './ranges/ownership-rules.ts'
-/** @internal */
 export { isAtOneSite, sitesOf } from './ranges/sites.ts'
-/** @internal */
 export type { SiteOf } from './ranges/sites.ts'
 export { isPartition } from './silence.ts'
 export { crowding, DEFAULT_SPREAD, domainOf, labelsComplaint, spreadOf } from './nodes/failure-domains.ts'
@@ -395,7 +387,6 @@ export type { DeletedKeyspace } from './ranges/deleted-keyspace.ts'
 export { DELETED_PREFIX, deletedKey, FAULT_KEY, JOB_PREFIX, jobKey } from './records/records.ts'
 export { textsByName } from './records/json-record.ts'
 export { checkClusterVersion, DELETE_KEYSPACE_VERSION } from './release.ts'
-/** @internal */
 export { birthOf, shardCreatedMs } from './ranges/shard-births.ts'
 export { losslessSince, mayLackWritesOf } from './ranges/lossless.ts'
 export { getOrInsert } from './get-or-insert.ts'
@@ -404,18 +395,13 @@ export { wallMsIn } from './text/time-text.ts'
 export { jsonText } from './text/json-text.ts'
 export * from './deprecated.ts'
 export { cutText, quoted } from './text/text.ts'
-/** @internal */
 export { shellWord } from './text/text.ts'
-/** @internal */
 export { linesOf, typedText } from './text/typed-text.ts'
 export * from './schemas/index.ts'
 export { parseS3Url } from './text/s3-url.ts'
 export * from './rollouts/index.ts'
-/** @internal */
 export { clientName, isClientName } from './ids.ts'
-/** @internal */
 export { nodeRelease } from './nodes/node-release.ts'
-/** @internal */
 export {
   ENDLESS_LEASE_VERSION,
   IN_STEP_VERSION,
@@ -423,7 +409,6 @@ export {
   PLANNED_STOP_VERSION,
   SHARED_STREAMS_VERSION,
 } from './release.ts'
-/** @internal */
 export {
   formatTenant,
   keyOfTenant,
@@ -433,29 +418,16 @@ export {
   TENANT_ORDERS_MAX,
   tenantAtOrAbove,
 } from './keys/tenant-key.ts'
-/** @internal */
 export type { KeyType } from './keys/tenant-key.ts'
-/** @internal */
 export { keyOfHex } from './keys/key.ts'
-/** @internal */
 export { poolNamedLike, tenantTypeOf } from './nodes/pools.ts'
-/** @internal */
 export { checkRegions } from './ranges/ownership-rules.ts'
-/** @internal */
 export { followedKey, JOB_INPUT_PREFIX, jobInputKey, LAST_PLACEMENT_KEY } from './records/records.ts'
-/** @internal */
 export { formatBound, formatBounds, formatPlace } from './keys/integer-key.ts'
-/** @internal */
 export { peerObjection, unknownPeersText } from './nodes/unknown-peers.ts'
-/** @internal */
 export { transferWords } from './transfer-words.ts'
-/** @internal */
 export { TOPOLOGY_KEY } from './records/records.ts'
-/** @internal */
 export { FOLLOWED_PREFIX } from './records/records.ts'
-/** @internal */
 export { PAYLOAD_PREFIX, referencedDigest, referenceTo } from './records/payload.ts'
-/** @internal */
 export { PAYLOADS_VERSION, SAFE_DEFAULTS_VERSION } from './release.ts'
-/** @internal */
 export { homeRangeEnd, isHomeOnly } from './ranges/home-range.ts'

@@ -1,6 +1,6 @@
 import type { Operation } from '@meridian/protocol'
 
-/** Phases of a planned transfer in which the range accepts no writes. @internal */
+/** Phases of a planned transfer in which the range accepts no writes. */
 export const FROZEN_PHASES: ReadonlySet<string> = new Set(['freeze', 'catch-up', 'commit'])
 
 export interface PhaseSeen {

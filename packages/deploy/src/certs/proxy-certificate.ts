@@ -29,7 +29,6 @@ interface ProxyCertificate {
  *
  * @throws MeridianError CONFIG_INVALID if no TLS handshake is possible with these files
  */
-/** @internal */
 export async function readProxyCertificate(
   folder: string,
   names: readonly string[],
@@ -52,7 +51,6 @@ export async function readProxyCertificate(
 }
 
 /** Checks a folder as `readProxyCertificate` does, and returns every problem as a status. */
-/** @internal */
 export async function proxyCertificateStatus(
   folder: string,
   names: readonly string[],

@@ -1,4 +1,3 @@
 export { openNatsBus } from './nats-bus.ts'
 export type { NatsBusOptions } from './nats-bus.ts'
-/** @internal */
 export { loadNatsLibrary } from './nats-bus.ts'

@@ -86,7 +86,7 @@ export interface DrillFaultEvent {
   readonly accepted?: AcceptedLoss
 }
 
-/** The acknowledged writes that a step has given up on purpose: those from `since` to the end of the step. @internal */
+/** The acknowledged writes that a step has given up on purpose: those from `since` to the end of the step. */
 export interface AcceptedLoss {
   /** As the writes of the workload name them. */
   readonly ranges: readonly string[]
@@ -142,7 +142,7 @@ interface OutageEvent {
   readonly report: object | null
 }
 
-/** The tenants of a keyspace whose ranges planned transfers froze. A freeze that had not ended is null. @internal */
+/** The tenants of a keyspace whose ranges planned transfers froze. A freeze that had not ended is null. */
 export interface MovedTenants {
   readonly keyspace: string
   readonly ranges: number

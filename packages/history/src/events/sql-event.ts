@@ -10,7 +10,7 @@ export type SqlEvent =
   | SqlClaimsEvent
   | SqlVerifiedEvent
 
-/** Each write inserts a row that is named by its id, so that it can be found afterwards. @internal */
+/** Each write inserts a row that is named by its id, so that it can be found afterwards. */
 export type SqlWrite =
   | 'insert'
   | 'routed-insert'
@@ -22,10 +22,10 @@ export type SqlWrite =
   | 'restricted'
 type SqlRead = 'sum' | 'next-request' | 'search' | 'register-read'
 
-/** The tables of the workload: rows of tenants, rows of tenants with a unique value, and global rows. @internal */
+/** The tables of the workload: rows of tenants, rows of tenants with a unique value, and global rows. */
 export type SqlTable = 'entries' | 'values' | 'users'
 
-/** One session that repeats one operation. @internal */
+/** One session that repeats one operation. */
 export interface SqlLane {
   readonly operation: SqlWrite | SqlRead
   /** The region whose proxy it uses. */
@@ -48,7 +48,7 @@ interface SqlWorkloadEvent {
   readonly synchronous: boolean
 }
 
-/** An operation as its client saw it. `failed`: it had no effect. `unknown`: it may have had one. @internal */
+/** An operation as its client saw it. `failed`: it had no effect. `unknown`: it may have had one. */
 export interface SqlOperationEvent extends SqlLane {
   readonly kind: 'sql'
   readonly id: string

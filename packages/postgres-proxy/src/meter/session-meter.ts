@@ -32,8 +32,6 @@ class Waits {
 
 /**
  * Takes what the sessions of a proxy have waited.
- *
- * @internal
  */
 export interface ProxyMeter {
   /** The proxy's region. */

@@ -21,7 +21,6 @@ const CONNECTIONS_MAX = 64
 const OPTION = /(?:^|\s)(?:-c\s*|--)([\w.-]+)=((?:\\.|[^\s\\])*)/gs
 
 /** Where a migration tool connects: on this machine only, and with a password that ends with the listener. */
-/** @internal */
 export class MigrationListener implements AsyncDisposable {
   readonly host: string = HOST
   readonly password: string = randomBytes(24).toString('hex')

@@ -5,8 +5,6 @@
 /**
  * The texts of one kind of error with which Meridian refuses a statement. `message` and `hint` may have placeholders, such
  * as `{table}`.
- *
- * @internal
  */
 export interface RefusalText {
   /** The SQLSTATE. */
@@ -38,15 +36,11 @@ export const PLACEHOLDER = /\{(\w+)\}/g
 
 /**
  * Returns the detail of an error, which tells the stable name of its reason.
- *
- * @internal
  */
 export const reasonDetail = (name: string): string => `Reason: ${name}.`
 
 /**
  * Returns the name of the reason in the detail of an error, if there is one.
- *
- * @internal
  */
 export const reasonIn = (detail: string | undefined): string | undefined =>
   /\bReason: ([a-z-]+)\.$/.exec(detail ?? '')?.[1]

@@ -27,7 +27,6 @@ interface Counted {
 
 export type SeenStatement = Counted & Needed
 
-/** @internal */
 export interface Crossed {
   /**
    * With `probed` and `waited`, the statement has stayed in its database. Other regions were asked for its rows, or it has

@@ -12,7 +12,6 @@ import type { StatementAnalysis } from '../statements/analysis.ts'
 import type { PerDatabase } from '../statements/effects.ts'
 import type { LockStatement } from '../statements/lock-statement.ts'
 
-/** @internal */
 export interface Facts {
   readonly session: SessionFacts
   readonly transaction: TransactionFacts
@@ -221,8 +220,6 @@ export type Owner = 'here' | 'frozen' | 'elsewhere' | 'unasked' | 'missing' | 'u
 
 /**
  * An owner, and the encoded tenant by which a transaction is routed there.
- *
- * @internal
  */
 export interface Owned {
   readonly owner: Owner
@@ -232,8 +229,6 @@ export interface Owned {
 /**
  * Probes are queries with a statement's own conditions, which find the tenants whose rows it can reach. They run only in the
  * statement's database, or at the other owners too.
- *
- * @internal
  */
 export type ProbeExtent = 'local' | 'remote'
 
@@ -241,8 +236,6 @@ export type ProbeExtent = 'local' | 'remote'
  * A database that has the rows of some tenants, as their owner or a standby. If it is the statement's database, it is `current`
  * once it is known to have all their commits from before the statement arrived, and `unproven` until then. Another is given by a
  * tenant that it owns.
- *
- * @internal
  */
 export type Holder = 'current' | 'unproven' | { readonly key: Key }
 
@@ -302,8 +295,6 @@ export interface Situation extends Owned {
 
 /**
  * Whether the proxy's checks apply to this session.
- *
- * @internal
  */
 export const areChecksOn = ({ session, database }: Facts): boolean =>
   session.hasTenant ? database.hasChecksForTenants : database.hasChecks

@@ -15,8 +15,6 @@ import { refusal } from './reasons.ts'
 
 /**
  * Whether a statement may read global rows. The analyzer also lists them for a tenant table's rows that have no tenant.
- *
- * @internal
  */
 export const mayReadGlobalRows = ({ touches, isOpaque }: StatementAnalysis): boolean =>
   isOpaque || touches.has('global')

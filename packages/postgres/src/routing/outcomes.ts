@@ -39,8 +39,6 @@ interface Run {
  * - `session-database`: the database of the session, which its transaction had left.
  * - `complete-copy`: another owner that has a copy of all tenants.
  * - `lock-connection`: the session's second connection, which keeps its advisory locks at the home.
- *
- * @internal
  */
 export type Go = { readonly kind: 'go' } & (
   | { readonly to: 'owner'; readonly key: Key | undefined; readonly reason: RouteName }
@@ -79,8 +77,6 @@ interface Refuse {
  * - `next-owner`: the next database in which to look for a missing row.
  * - `probes`: the tenants that the statement's conditions select.
  * - `tenant-copies`: whether the database has the latest commits of the tenants that the values name, or the probes have found.
- *
- * @internal
  */
 export type Ask = { readonly kind: 'ask' } & (
   | { readonly reason: 'settings' | 'setting-values' | 'obstacles' | 'possible-uses' | 'shadowing' | 'lock-settings' }
@@ -121,7 +117,6 @@ interface Duties {
   readonly usesHome?: boolean
 }
 
-/** @internal */
 export type Route = (Run | Go | Wait | Refuse | Ask) & Duties
 
 export const run = (reason: Run['reason']): Route => ({ kind: 'run', reason })

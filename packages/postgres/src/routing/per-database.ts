@@ -88,8 +88,6 @@ export function routeLockStatement({
 /**
  * Returns what a statement uses that databases do not share. A lock of global rows does not count if the proxy sends it to the
  * home, as it does in a session without a tenant, and for any statement that writes global rows.
- *
- * @internal
  */
 export const usesOf = ({ perDatabase, locks, writes }: StatementAnalysis, hasTenant: boolean): readonly PerDatabase[] =>
   hasTenant && locks.has('global') && !writes.has('global') ? [...perDatabase, 'row-locks'] : perDatabase

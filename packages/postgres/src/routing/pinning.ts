@@ -116,7 +116,6 @@ export const mayGo = (at: Situation, destination: Destination): boolean => whyPi
  * @param analyses those of all statements that the replay would run
  * @param rewinds one of them is ROLLBACK TO
  * @param homeLacksRows the home has no copy of a tenant that they may read
- * @internal
  */
 export function staysForGlobalWrite(
   analyses: readonly StatementAnalysis[],

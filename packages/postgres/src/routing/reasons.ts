@@ -29,8 +29,6 @@ const OLD_SNAPSHOT =
 /**
  * The errors, by name. `code` is the SQLSTATE, and the client gets `message` and `hint`, with a value for each `{placeholder}`.
  * `when` and `remedy` are only for the reference page, where `remedy` replaces a hint that is missing or has placeholders.
- *
- * @internal
  */
 export const REFUSALS = {
   // The rows of the statement have another owner, or several.
@@ -394,8 +392,6 @@ export const REFUSALS = {
 
 /**
  * Why the proxy runs a statement in another database than the one in which its transaction is.
- *
- * @internal
  */
 export const ROUTES = {
   'writes-tenant': 'The statement writes a tenant that another database owns, and goes there.',
@@ -421,15 +417,11 @@ export const ROUTES = {
     "A `REPEATABLE READ` transaction has taken its snapshot before the copy had the other regions' latest commits. It begins again in the same database.",
 } as const satisfies Record<string, string>
 
-/** @internal */
 export type RefusalName = keyof typeof REFUSALS
-/** @internal */
 export type RouteName = keyof typeof ROUTES
 
 /**
  * The fields of the error that a refused statement gets.
- *
- * @internal
  */
 export interface Refusal {
   readonly name: RefusalName
@@ -441,8 +433,6 @@ export interface Refusal {
 
 /**
  * Returns a refusal, with a value for each `{placeholder}` of its message and hint.
- *
- * @internal
  */
 export function refusal<Name extends RefusalName>(name: Name, ...[values]: Values<(typeof REFUSALS)[Name]>): Refusal {
   const { code, message, hint }: RefusalText = REFUSALS[name]

@@ -25,8 +25,6 @@ import { routeLockStatement, routeUses } from './per-database.ts'
 /**
  * Decides whether a statement runs in its present database, goes to another, waits, or is refused. If that depends on a fact
  * that costs a query, it asks for the fact, and the caller calls again with the answer. The function is pure.
- *
- * @internal
  */
 export function route(analysis: StatementAnalysis, facts: Facts): Route {
   // A statement that only takes or releases advisory locks has its own route: to the home, on a second connection.

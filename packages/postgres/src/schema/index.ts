@@ -13,25 +13,14 @@ export { definitionOf } from './apply/schema.ts'
 export type { Schema } from './apply/schema.ts'
 export { readPlans, readState, storedVersion } from './apply/stored-version.ts'
 export type { SchemaState } from './apply/stored-version.ts'
-/** @internal */
 export { changeKinds, forgetStatistics } from './kind/change.ts'
-/** @internal */
 export type { KindRequest } from './kind/changes.ts'
-/** @internal */
 export { planKinds } from './kind/plan.ts'
-/** @internal */
 export type { KindPlan } from './kind/plan.ts'
-/** @internal */
 export { splitStatements } from './run/login/classify.ts'
-/** @internal */
 export type { Parsed } from './run/login/classify.ts'
-/** @internal */
 export { MigrationLogin } from './run/login/login.ts'
-/** @internal */
 export type { FoundSchema } from './run/login/login.ts'
-/** @internal */
 export type { ToolSession } from './run/login/tool-session.ts'
-/** @internal */
 export type { ChosenKinds } from './run/login/kinds.ts'
-/** @internal */
 export type { Decision } from './run/settle.ts'

@@ -23,7 +23,7 @@ type TypeValue = {
   readonly isCertain: boolean
 } & ({ readonly parameter: number } | { readonly text: string; readonly start: number })
 
-/** What a statement does with the OIDs of types. Parameters and columns are counted from 0. @internal */
+/** What a statement does with the OIDs of types. Parameters and columns are counted from 0. */
 export interface TypeQuery {
   /** The values that stand for type OIDs: first the parameters, then the literals in the order of the text. */
   readonly values: readonly TypeValue[]
@@ -48,7 +48,6 @@ export interface TypeQuery {
  * @param sql the query, decoded with one character for each byte
  * @throws if the query has a syntax error
  */
-/** @internal */
 export function readTypeQuery(sql: string): TypeQuery {
   // Locations in the parse tree count UTF-8 bytes. With only ASCII left, they are also indexes into `sql`.
   const statements = (parseSync(sql.replaceAll(/[\x80-\xff]/g, '_')).stmts ?? []).flatMap(({ stmt }) => stmt ?? [])

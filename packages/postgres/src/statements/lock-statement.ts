@@ -18,7 +18,6 @@ const WORDS: ReadonlySet<string> = new Set(
   current_database current_schema`.split(/\s+/),
 )
 
-/** @internal */
 export interface LockStatement {
   readonly takesSessionLock: boolean
   readonly takesTransactionLock: boolean
@@ -26,8 +25,6 @@ export interface LockStatement {
 
 /**
  * Returns which locks a text takes, or undefined unless it is a SELECT that only takes or releases advisory locks.
- *
- * @internal
  */
 export function lockStatementIn(sql: string): LockStatement | undefined {
   if (sql.length > TEXT_BYTES_MAX || !/advisory_/i.test(sql)) return undefined

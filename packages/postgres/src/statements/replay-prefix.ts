@@ -17,6 +17,5 @@ const PREFIX = /^(?:set local meridian\.(?:relocated|visitor|replayed) = '\w*'; 
  * Each ends with a semicolon. The result is empty for any other text.
  *
  * @param sql a text, or its shape: the text with `''` in place of each string
- * @internal
  */
 export const replayPrefixOf = (sql: string): string => PREFIX.exec(sql)?.[0] ?? ''

@@ -40,8 +40,6 @@ export const refuseSql = (code: RefusalCode, message: string): string => raiseAs
 
 /**
  * Returns the true SQLSTATE and message of a refusal that was raised as P0004, or undefined for any other error.
- *
- * @internal
  */
 export function undisguised(code: string, message: string): { code: string; message: string } | undefined {
   const [, text, original] = (code === DISGUISE && /^(meridian: .*) \(SQLSTATE (\w{5})\)$/s.exec(message)) || []

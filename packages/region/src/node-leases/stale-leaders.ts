@@ -26,8 +26,6 @@ interface StaleLeadersOptions {
 
 /**
  * A node that serves a shard under an older token than the region's.
- *
- * @internal
  */
 export interface StaleLeader {
   readonly nodeId: NodeId
@@ -45,8 +43,6 @@ const NODES_MAX = 4
 /**
  * Only the controller asks, and only nodes that are down, or whose renewals say that they lack a new token (R6). So a healthy region
  * needs no call. No safety depends on the result.
- *
- * @internal
  */
 export class StaleLeaders implements Disposable {
   readonly #options: StaleLeadersOptions

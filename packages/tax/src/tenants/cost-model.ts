@@ -3,8 +3,6 @@ import type { Flow, Usage } from './usage.ts'
 
 /**
  * As the message `TaxWorld`.
- *
- * @internal
  */
 export interface CostWorld {
   readonly home: string
@@ -16,7 +14,6 @@ export interface CostWorld {
   readonly distances: readonly { readonly source: string; readonly target: string; readonly rttMs: number }[]
 }
 
-/** @internal */
 export interface TenantCost {
   readonly distanceMs: number
   readonly standbyMs: number
@@ -35,7 +32,6 @@ const DETOUR = {
   toHome: 1,
 }
 
-/** @internal */
 export function costModel({ home, databases, distances }: CostWorld): Predict {
   const rtts = new Map(distances.map(({ source, target, rttMs }) => [`${source} ${target}`, rttMs]))
   const byRegion = new Map(databases.map((database) => [database.region, database]))

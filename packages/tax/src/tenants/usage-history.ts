@@ -1,8 +1,7 @@
 import type { UsageTable } from './usage-table.ts'
 
-/** How often a proxy reports, and the length of the newest slices, ms. @internal */
+/** How often a proxy reports, and the length of the newest slices, ms. */
 export const USAGE_EVERY_MS = 2000
-/** @internal */
 export const USAGE_KEPT_MS = 86_400_000
 /** Two slices become one when that would end this many of its lengths ago. */
 const AGE_IN_LENGTHS = 3
@@ -21,8 +20,6 @@ interface Slice {
 
 /**
  * A day of usage, in slices that get longer with their age. Times are those of a wall clock.
- *
- * @internal
  */
 export class UsageHistory {
   /** Oldest first. Times without transactions have none. */

@@ -6,8 +6,6 @@ const WAITED = 8
 
 /**
  * As the message `UsageRow`.
- *
- * @internal
  */
 export interface UsageRow {
   readonly tenant?: string | undefined
@@ -32,8 +30,6 @@ interface Entry extends Cell {
 /**
  * Counts by tenant and owner, in bounded memory. The tenants that waited longest keep their names, and the others add to a rest.
  * So sums are always exact.
- *
- * @internal
  */
 export class UsageTable {
   readonly #entries = new Map<string | undefined, Entry>()

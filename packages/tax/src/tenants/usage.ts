@@ -15,13 +15,10 @@ const USAGE_FIELDS = [
   'holdMs',
 ] as const
 
-/** @internal */
 export type Usage = Record<(typeof USAGE_FIELDS)[number], number>
 
 /**
  * The usage of the clients in one region, while their tenant had one owner.
- *
- * @internal
  */
 export interface Flow {
   readonly clientRegion: string
@@ -31,7 +28,6 @@ export interface Flow {
 
 /**
  * @param counts in the order of `USAGE_FIELDS`; missing ones are 0
- * @internal
  */
 export const usageOf = (counts: readonly number[] = []): Usage => ({
   transactions: counts[0] ?? 0,
@@ -49,21 +45,17 @@ export const usageOf = (counts: readonly number[] = []): Usage => ({
   holdMs: counts[12] ?? 0,
 })
 
-/** @internal */
 export function sumOfFlows(flows: readonly Pick<Flow, 'usage'>[]): Usage {
   const sum = usageOf()
   for (const { usage } of flows) if (usage) for (const field of USAGE_FIELDS) sum[field] += usage[field]
   return sum
 }
 
-/** @internal */
 export const lostMsOf = ({ distanceMs, standbyMs, globalMs, holdMs }: Usage): number =>
   distanceMs + standbyMs + globalMs + holdMs
 
 /**
  * The inverse of `usageOf`.
- *
- * @internal
  */
 export const countsOf = (usage: Readonly<Usage>): number[] => [
   usage.transactions,

@@ -11,8 +11,6 @@ const BIRTHS_MAX = 32
 /**
  * When the global tier decided to create this shard of the range, ms since 1970. A split or a merge of shards creates new ones.
  * Undefined if a server before 0.8.0 has created it or merged its range, or if merges have brought too many births into the range.
- *
- * @internal
  */
 export function shardCreatedMs({ births }: Pick<RangeDescriptor, 'births'>, shard: ShardId): number | undefined {
   const { range } = shardIdParts(shard)
@@ -21,8 +19,6 @@ export function shardCreatedMs({ births }: Pick<RangeDescriptor, 'births'>, shar
 
 /**
  * The birth of the shards that the commit with this stamp names after `rangeId`.
- *
- * @internal
  */
 export const birthOf = (rangeId: RangeId, { wallMs }: Timestamp): ShardBirth => ({ rangeId, wallMs })
 

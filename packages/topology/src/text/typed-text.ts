@@ -5,8 +5,6 @@ const COMMENT = /(^|\s)#.*|^\s*;.*/s
 
 /**
  * The lines of a text, which may end with LF, CRLF or CR. Some programs write CRLF as CRCRLF.
- *
- * @internal
  */
 export const linesOf = (text: string): string[] => text.split(/\r{0,2}\n|\r/)
 
@@ -15,7 +13,6 @@ export const linesOf = (text: string): string[] => text.split(/\r{0,2}\n|\r/)
  * byte order mark, and LF as line end.
  *
  * @throws MeridianError CONFIG_INVALID for anything else, in which names would silently change. It never quotes the file
- * @internal
  */
 export function typedText(bytes: Uint8Array, file: string): string {
   const refuse = (line: number, what: string): never => {

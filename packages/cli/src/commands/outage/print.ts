@@ -25,7 +25,6 @@ export const outageLines = (outages: readonly Outage[], layout: Layout): string[
         layout,
       )
 
-/** @internal */
 export const OUTCOME_TITLES = ['tenant', 'state', 'pause', 'lost', 'why'] as const
 
 const STATES: Readonly<Record<string, (owner: string) => string>> = {
@@ -41,7 +40,7 @@ function tenantPauseText({ state, mayWrite, pauseMs }: TenantOutcome): string {
   return `${bound}${pauseText(pauseMs)}${isOpen ? ' so far' : ''}`
 }
 
-/** A row for the home and each tenant, as plain text. @internal */
+/** A row for the home and each tenant, as plain text. */
 export function outcomeRows({ home, tenants }: OutageReport): string[][] {
   const row = (name: string, each: TenantOutcome): string[] => [
     name,
@@ -63,7 +62,7 @@ function longestPauseText({ home, tenants, rangesStopped, longestPauseMs }: Outa
   return `${pauseText(longestPauseMs)}${rangesStopped > 0 ? ' so far' : ''}`
 }
 
-/** What is true of all tenants. @internal */
+/** What is true of all tenants. */
 export function outageSummary(report: OutageReport): string[] {
   const { keyspace, cause, ongoing, rangesTaken, rangesStayed, lostTransactions, lostUnknown } = report
   return [
@@ -75,7 +74,6 @@ export function outageSummary(report: OutageReport): string[] {
   ].map((line) => printable(line))
 }
 
-/** @internal */
 export function outageReportLines(report: OutageReport, layout: Layout): string[] {
   const rows = outcomeRows(report)
   const columns = OUTCOME_TITLES.map((title) =>

@@ -2,13 +2,13 @@ import type { GetOutageRequest, GetOutageResponse, HitTenant, Outage } from '@me
 
 const PAGE_MAX = 1000
 
-/** Null stands for unknown. @internal */
+/** Null stands for unknown. */
 export interface TenantOutcome extends Omit<HitTenant, 'pauseMs' | 'lostTransactions'> {
   readonly pauseMs: number | null
   readonly lostTransactions: number | null
 }
 
-/** An outage with its tenants, as JSON. `outages.proto` describes the fields. @internal */
+/** An outage with its tenants, as JSON. `outages.proto` describes the fields. */
 export interface OutageReport
   extends Outage, Pick<GetOutageResponse, 'lostUnknown' | 'rangesTaken' | 'rangesStayed' | 'gaps'> {
   readonly lostTransactions: number | null
@@ -25,11 +25,11 @@ const outcomeOf = (hit: HitTenant): TenantOutcome => ({
   lostTransactions: hit.lostTransactions ?? null,
 })
 
-/** Whether nothing is unknown. Pauses and losses are known some seconds after the region is back. @internal */
+/** Whether nothing is unknown. Pauses and losses are known some seconds after the region is back. */
 export const isFinal = ({ lostTransactions, longestPauseMs, gaps }: OutageReport): boolean =>
   lostTransactions !== null && longestPauseMs !== null && gaps.length === 0
 
-/** Reads the pages of an outage, up to `limit` tenants. @internal */
+/** Reads the pages of an outage, up to `limit` tenants. */
 export async function readOutage(
   get: (request: GetOutageRequest) => Promise<GetOutageResponse>,
   outage: Outage,

@@ -1,4 +1,2 @@
-/** @internal */
 export { runApply } from './apply.ts'
-/** @internal */
 export { runBaseline } from './baseline.ts'

@@ -14,12 +14,10 @@ const noteSchema = z.object({
   problems: z.array(z.string()),
 })
 
-/** @internal */
 export const leaveNote = (folder: string, note: z.output<typeof noteSchema>): Promise<void> =>
   writeTogether([[join(folder, NOTE_FILE), JSON.stringify(note)]])
 
 /** What is wrong with the renewal of certificates. Without a keeper, only a CA that ends soon is. */
-/** @internal */
 export async function keeperProblem(folder: string, nowMs: number): Promise<string | undefined> {
   const text = await readIfThere(join(folder, NOTE_FILE))
   if (text === undefined) {
