@@ -28,6 +28,7 @@ begin
     if tenant < 0 then perform meridian.admit(tenant); end if;
     if meridian.owns(tenant) then owned := owned || tenant; end if;
   end loop;
+  if cardinality(owned) < 2 and (meridian.lacks(was) or meridian.lacks(becomes)) then perform meridian.hush(); end if;
   if cardinality(owned) = 1 then
     -- If this database has lost that tenant too, it knows nothing about the owners, and admit raises the right error.
     perform meridian.admit(owned[1]);
@@ -2621,6 +2622,14 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.hush() RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  if has_function_privilege(to_regproc('meridian.hide_errors'), 'execute') then perform meridian.hide_errors(); end if;
+end $$;
+
 CREATE FUNCTION meridian.id_sequences() RETURNS TABLE(sequence regclass, name text, step bigint, cache bigint, top bigint)
     LANGUAGE plpgsql STABLE
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -2909,6 +2918,15 @@ begin
       left join lateral (select * from slots s where s.reader = wanted and coalesce(slot_name = named.subscription, s.is_steady)
         order by confirmed >= asked desc nulls last, s.active desc limit 1) slot on true
     where (slot.confirmed >= asked) is not true;
+end $$;
+
+CREATE FUNCTION meridian.lacks(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql STABLE SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  if tenant is null or tenant < 0 or meridian.owns(tenant) then return false; end if;
+  return (select document is not null from meridian.copy where start_key <= convert_to(lpad(tenant::text, 19, '0'), 'UTF8') order by start_key desc limit 1) is not true;
 end $$;
 
 CREATE FUNCTION meridian.lead_children() RETURNS trigger
@@ -5229,6 +5247,16 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.will_insert(given anyelement) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  tenant bigint := given::bigint;
+begin
+  if false then return false; end if;
+  return meridian.withhold(tenant);
+end$$;
+
 CREATE FUNCTION meridian.with_successors(names text[]) RETURNS text[]
     LANGUAGE plpgsql STABLE
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -5238,6 +5266,21 @@ begin
   return names || array(select p.name from meridian.index_keys() p where p.name <> all(names) and (
     select k.name = any(names) from meridian.known_index k where k.keys && p.keys
     order by k.name = p.name desc, k.predicate = p.predicate desc, 1 desc limit 1) order by 1);
+end $$;
+
+CREATE FUNCTION meridian.withhold(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if strpos(current_setting('meridian.gates', true) collate "C", concat('/', tenant, ';')) > 0 or not meridian.lacks(tenant) then return false; end if;
+  perform meridian.hush();
+  if current_setting('meridian.migrating', true) = 'on' then
+    raise exception using errcode = case when meridian.would_be_caught('55000') then 'P0004' else '55000' end,
+      message = pg_catalog.concat('meridian: a database would get rows of a tenant that it does not hold', case when meridian.would_be_caught('55000') then pg_catalog.format(' (SQLSTATE %s)', '55000') end),
+      hint = 'Insert them through the proxy.';
+  end if;
+  perform meridian.refuse_tenant('NOT_LEADER', tenant::text, (current_setting('meridian.gates', true) <> '') is true);
+  return false;
 end $$;
 
 CREATE FUNCTION meridian.would_be_caught(code text) RETURNS boolean

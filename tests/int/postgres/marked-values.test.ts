@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import {
   answers,
   copyData,
@@ -25,10 +26,14 @@ const MORE = `create table leads (id bigserial primary key, tenant bigint, body 
   create table orders (tenant bigint not null, id bigint primary key);
   create table lines (id bigserial primary key, "order" bigint not null references orders, body text);
   create function add_note(given jsonb) returns void language sql
-    as $$ insert into public.accounts (tenant, note) values ((given ->> 'tenant')::bigint, given ->> 'note') $$`
+    as $$ insert into public.accounts (tenant, note) values ((given ->> 'tenant')::bigint, given ->> 'note') $$;
+  create table drafts (id bigserial primary key, tenant bigint not null default 57, body text);
+  create table mails (id bigserial primary key, tenant bigint not null, body text);
+  create function assign() returns trigger language plpgsql as $$ begin new.tenant := 57; return new; end $$;
+  create trigger assign before insert on mails for each row execute function assign()`
 
 beforeAll(async () => {
-  const tables = ['accounts', 'members', 'leads', 'orders', { name: 'lines', via: 'order' }]
+  const tables = ['accounts', 'members', 'leads', 'drafts', 'mails', 'orders', { name: 'lines', via: 'order' }]
   const started = await startReading(stack, servers, { database: 'marks', schema: `${SCHEMA}; ${MORE}`, tables })
   regions = started.regions
   for (const { database } of regions.sites)
@@ -142,6 +147,76 @@ it('a lock that times out at the home leaves no value of its key', async () => {
   expect(await failure(app, `select pg_advisory_lock(hashtext('${bound}') + $1)`, [0])).toMatch(/^55P03/)
   await holder.end()
   expect(await storedIn('us')).toEqual([])
+})
+
+// The tests above hold without a superuser's functions, as on a managed service.
+describe('with the functions of a superuser', () => {
+  beforeAll(async () => (await regions.us.database.session('postgres')).query(ROLE_FUNCTIONS_SQL))
+
+  const UNSEEN: [name: string, ...statements: string[]][] = [
+    ['several rows', `${INSERT} values (1, 'public'), (57, '@')`],
+    ['an expression', `${INSERT} values (50 + 7, '@')`],
+    ['a query', `${INSERT} select n, '@' from generate_series(57, 57) n`],
+    ['a child', `insert into lines ("order", body) values (500 + 70, '@')`],
+    ['a default', `insert into drafts (body) values ('@')`],
+    ['a trigger', `insert into mails (tenant, body) values (1, '@')`],
+    ['a check that fails too', `insert into accounts values (50 + 7, null, 0, '@')`],
+    ['after a write', 'begin', `${INSERT} values (1, 'public')`, `${INSERT} values (50 + 7, '@')`],
+    ['a handler', `do $$ begin ${INSERT} values (57, '@'); exception when others then null; end $$`],
+    ['a change of tenant', `update accounts set tenant = 57, note = '@' where tenant = 1`],
+  ]
+
+  it.each([
+    ['that names another tenant', () => proxies.us.connect('shop/1')],
+    ['that names no tenant', () => proxies.us.connect()],
+    ['that bypasses the proxy', () => regions.us.database.session()],
+  ])('a session %s leaves no value of a row whose tenant only the database can tell', async (_, connect) => {
+    for (const [name, ...statements] of UNSEEN) {
+      const [app, mark] = [await connect(), markFor(name)]
+      for (const sql of statements) await failure(app, sql.replaceAll('@', mark))
+      await failure(app, 'rollback')
+    }
+    expect(await storedIn('us')).toEqual([])
+  })
+
+  it('a migration leaves no value of a row that it inserts', async () => {
+    const agent = await regions.us.database.session('postgres')
+    const insert = `begin; set local meridian.migrating = on; ${INSERT} values (57, '${markFor('a migration')}')`
+    expect(await failure(agent, insert)).toMatch(/^55000.*does not hold/)
+    await agent.query('rollback')
+    expect(await storedIn('us')).toEqual([])
+  })
+
+  const COPY = 'copy accounts (tenant, balance, note) from stdin'
+  it.each([
+    ['has a malformed line', COPY, '57\tx\t@\n', 'E 22P02'],
+    ['has a condition', `${COPY} where balance = 0`, '57\t0\t@\n', 'E 0A000'],
+    ['is canceled', COPY, '57\t0\t@\n', 'E 57014'],
+  ])('a COPY that %s leaves no value', async (name, sql, rows, error) => {
+    const peer = await rawSession(proxies.us.login.port, 'shop/1')
+    const end = name === 'is canceled' ? message(CLIENT.copyFail, 'canceled') : message(CLIENT.copyDone)
+    peer.socket.write(Buffer.concat([query(sql), copyData(rows.replace('@', markFor(name))), end]))
+    expect(await answers(peer, isReady)).toEqual(['G', error, 'Z I'])
+    peer.end()
+    expect(await storedIn('us')).toEqual([])
+  })
+
+  it('a COPY stores rows without a tenant', async () => {
+    const peer = await rawSession(proxies.us.login.port, 'shop')
+    const copy = query('copy leads (tenant, body) from stdin')
+    peer.socket.write(Buffer.concat([copy, copyData('\\N\tcopied\n'), message(CLIENT.copyDone)]))
+    expect(await answers(peer, isReady)).toEqual(['G', 'C', 'Z I'])
+    peer.end()
+    const deleted = await (await proxies.us.connect()).query('delete from leads where tenant is null')
+    expect(deleted.rowCount).toBe(1)
+  })
+
+  it('a session logs its errors again after a refusal', async () => {
+    const app = await regions.us.database.session()
+    await failure(app, `${INSERT} values (57, '')`)
+    await failure(app, `select 1 / 0 -- ${markFor('a later error')}`)
+    expect(await storedIn('us')).toEqual(['a later error'])
+  })
 })
 
 it('no row of a tenant that is restricted to the home becomes global, until the rule is lifted', async () => {

@@ -9,13 +9,15 @@ import { asBytes, CLIENT, message, SERVER } from '../wire/messages.ts'
 
 /** The setting with the tenant of a skipped row, as an array, which can hold an empty text. */
 const SKIPPED = `'meridian.skipped'`
+/** The schema of 0.8.0 lacks the function. */
+const HUSH = `do $$ begin if pg_catalog.to_regproc('meridian.hush') is not null then perform meridian.hush(); end if; end $$;`
 /** What may follow a statement: its semicolon, and then further ones and comments. It is searched in the last characters. */
 const TAIL = { pattern: /;(?:[\s;]|--[^\n]*(?:\n|$)|\/\*(?:[^*]|\*(?!\/))*\*\/)*$/, characters: 4096 }
 
 /**
  * Returns a Query that runs a COPY FROM STDIN without the rows of tenants that the database does not own, and then fails if
- * there were any. The fence, an AFTER trigger, would leave such a row in the table's file and in the WAL. Any error inside the
- * COPY would put its line into the server's log.
+ * there were any. Any error inside the COPY would put its line into the server's log, unless a superuser has allowed
+ * `meridian.hush` to prevent that.
  */
 export function guardedCopy(sql: string, tenantColumn: string, type: KeyType): Buffer {
   const tenant = asBytes(quoteName(tenantColumn))
@@ -27,7 +29,7 @@ export function guardedCopy(sql: string, tenantColumn: string, type: KeyType): B
   // A row without a tenant is global, so every region may store it. The line break ends a `--` comment with which the client's text may end.
   return message(
     CLIENT.query,
-    `${copy}\nwhere case when ${tenant} is null or meridian.owns(${tenant}) then true else ${skip} end;
+    `${HUSH}${copy}\nwhere case when ${tenant} is null or meridian.owns(${tenant}) then true else ${skip} end;
     select ${refusal} from pg_catalog.current_setting(${SKIPPED}, true) skipped where skipped <> ''`,
   )
 }
@@ -48,7 +50,7 @@ export class GuardedAnswers {
     if (state === undefined) return undefined
     if (type === SERVER.error) this.#state = undefined
     if (type === SERVER.copyIn) this.#state = 'copying'
-    if (state === 'sent') return undefined
+    if (state === 'sent') return type === SERVER.commandComplete ? 'own' : undefined
     if (type === SERVER.rowDescription) return 'own'
     if (type !== SERVER.commandComplete) return undefined
     if (state !== 'copying') {

@@ -1,4 +1,5 @@
 import { STREAM_FUNCTIONS, streamFunctionsSql } from '../db/stream-login-sql.ts'
+import { HIDE_ERRORS_BODY } from '../stored/fence/withhold-sql.ts'
 import { ADDRESS_RULES_BODY } from './address-rules.ts'
 import {
   copyComment,
@@ -128,7 +129,7 @@ end $change$`
 export const SECRETS_SQL = 'select oid, rolpassword from pg_authid where not rolsuper and not rolreplication'
 
 const FOR_ROLES = ['meridian.role_secrets()', 'meridian.change_role(text, text, text)']
-const FUNCTIONS = [...FOR_ROLES, 'meridian.address_rules()', ...STREAM_FUNCTIONS]
+const FUNCTIONS = [...FOR_ROLES, 'meridian.address_rules()', 'meridian.hide_errors()', ...STREAM_FUNCTIONS]
 const oidsOf = (names: readonly string[]): string => names.map((name) => `to_regprocedure('${name}')`).join(', ')
 const AS_SUPERUSER = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
 
@@ -140,7 +141,7 @@ export const HAS_ROLE_FUNCTIONS: string = `(select count(*) = ${FOR_ROLES.length
 /** Drops the functions. The owner of the schema may do so, although a superuser owns them. */
 export const DROP_ROLE_FUNCTIONS: string = `drop function if exists ${FUNCTIONS.join(', ')};`
 
-/** Creates these functions and those of streams, and lets only the agent call them. Unless a superuser runs this, it changes nothing. */
+/** Creates these functions and those of streams and the fence, and lets only the agent call them. Unless a superuser runs this, it changes nothing. */
 export const ROLE_FUNCTIONS_SQL: string = `do $install$
 declare
   caller text;
@@ -152,6 +153,7 @@ begin
   return query ${SECRETS_SQL} and ${READS_EVERYTHING};
 end $body$;
 create function meridian.address_rules() returns setof json ${AS_SUPERUSER} as $body$${ADDRESS_RULES_BODY} $body$;
+create function meridian.hide_errors() returns void ${AS_SUPERUSER} as $body$${HIDE_ERRORS_BODY} $body$;
 create function meridian.change_role(role_name text, property text, wanted text, out refusal text) ${AS_SUPERUSER}
   set standard_conforming_strings = on set lock_timeout = '2s' set log_lock_waits = off as $body$
 begin

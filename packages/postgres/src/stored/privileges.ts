@@ -13,7 +13,7 @@ export const PUBLIC_FUNCTIONS = {
   /** The conditions of triggers, and what they call. They run with the privileges of the writer. */
   ofWriters: `admit admit_change admit_claim admit_global admit_integer admit_replica admit_row check_gates gauge has_changed holds_all
     lease_end leaves_out look_up note_row now_ms own_stream passes_over refuse refuse_for_now refuse_origin refuse_tenant skips
-    stays_for_tenant transaction_obstacle will_change`,
+    stays_for_tenant transaction_obstacle will_change will_insert withhold`,
   /** What proxies, applications and the scripts that redo lost transactions call. They run with the privileges of the caller. */
   ofClients:
     'fence_changes find_tenant lease_ends open_token owns replay replay_value replayed use_update_of watch_fence',
@@ -23,7 +23,7 @@ export const PUBLIC_FUNCTIONS = {
   definerTriggers: `await_references begin_cascade claim_row end_cascade find_parents follow_parent guard_keys lead_children
     record_tentative write_whole`,
   /** SECURITY DEFINER functions that change nothing, and return no rows of the application. */
-  definerReaders: `await_mixed check_relocated check_visit has_origin_as_agent key_of_any_tenant leads_global_rows local_names
+  definerReaders: `await_mixed check_relocated check_visit has_origin_as_agent hush key_of_any_tenant lacks leads_global_rows local_names
     mixed_obstacle sources_of would_be_caught`,
   /** SECURITY DEFINER functions that first check for a real write or trigger, a replica session or a signature. */
   definerWriters: 'check_late note_replica_write submit_mixed tell_change',

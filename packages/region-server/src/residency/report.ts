@@ -16,7 +16,7 @@ export const NOT_RESTRICTED = [
   'The bounds of ranges and shards are keys. They are in all regions and routers.',
   'Audit records, logs, metrics and traces may name such bounds. They are in all regions.',
   'Global rows of PostgreSQL, such as users and sessions, are in every region of their keyspace. The rule of a tenant or range does not restrict them. The report names their tables, and counts rows only if they have a foreign key to a restricted row.',
-  'The values in a statement, and the keys of advisory locks, can pass through the databases of other regions, and reach their logs.',
+  'The values in a statement, and the keys of advisory locks, can pass through the databases of other regions. They reach a log that records statements, or if PostgreSQL cannot prepare the statement.',
   'What a client reads is wherever that client is. So are backups and exports that a command writes on its own machine.',
   'The report does not see disks of removed nodes and regions, free space in files, backups outside the backup places, or WAL archives and unlisted tables of PostgreSQL.',
 ]

@@ -5,8 +5,7 @@ import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { viaColumns } from '../../db/tables-file.ts'
 import type { DirectoryTable, Tables } from '../../db/tables-file.ts'
-import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
-import { TENANT_TRIGGERS } from '../../stored/fence/tenant-change-sql.ts'
+import { ONLY_WITH_TENANT, ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
 import { countStreams, OUTDATED } from '../../stored/installation.ts'
 import type { Installation } from '../../stored/installation.ts'
 import { CHILD_TRIGGERS } from '../../stored/sql/child-sql.ts'
@@ -84,7 +83,7 @@ export function installedFindings(
   }
   for (const table of copied) {
     const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER, ...(table.via ? CHILD_TRIGGERS : [])].filter(
-      (name) => table.tenant !== undefined || !TENANT_TRIGGERS.some((each) => each === name),
+      (name) => table.tenant !== undefined || !ONLY_WITH_TENANT.some((each) => each === name),
     )
     for (const part of [table, ...table.partitions]) {
       if (!wanted.every((name) => part.triggers.some((trigger) => trigger.name === name)))

@@ -173,7 +173,7 @@ export async function ownerFinding(db: Database): Promise<Finding | undefined> {
        union all select case relkind when 'r' then 2 else 3 end, relowner, 'table ' || oid::regclass
          from pg_class where relnamespace = n.oid and relkind in ('r', 'S', 'v')
        union all select 4, proowner, 'routine ' || oid::regprocedure from pg_proc
-         where pronamespace = n.oid and prorettype <> 'event_trigger'::regtype and proname not in ('end_blocker', 'role_secrets', 'change_role', 'address_rules', 'alter_stream', 'connect_stream')) objects
+         where pronamespace = n.oid and prorettype <> 'event_trigger'::regtype and proname not in ('end_blocker', 'role_secrets', 'change_role', 'address_rules', 'hide_errors', 'alter_stream', 'connect_stream')) objects
      where nspname = 'meridian' and not pg_has_role(owner, 'usage') order by place, object`,
   )
   if (foreign[0] === undefined) return undefined

@@ -6,6 +6,7 @@ import { admitCopies, CALM, CALM_STEP_MS, exactly, HELD_CHARACTERS_MAX, NOW_MS, 
 import { tenantLockSql } from './locks.ts'
 import type { FenceMirror } from './mirror.ts'
 import { CHECK_ORIGIN } from './origin-sql.ts'
+import { willInsertSql } from './withhold-sql.ts'
 
 // Generates the fast path of the fence, the triggers that refuse writes to tenants that this database does not own. For each written
 // row they call `meridian.admit`, whose general version queries the table of shards (the owned ranges of tenants). When the shards
@@ -83,8 +84,23 @@ begin
 end`
     const signatures = [`admit(tenant ${keyType})`, ...admitCopies(keyType)]
     const definition = `returns boolean language plpgsql stable as ${quoteText(body)}`
-    await db.query(signatures.map((each) => `create or replace function meridian.${each} ${definition}`).join(';\n'))
+    const isCurrent = `${CALM} + ${version * CALM_STEP_MS} > ${NOW_MS}`
+    await db.query(
+      [
+        ...signatures.map((each) => `create or replace function meridian.${each} ${definition}`),
+        willInsertSql(keyType, `${isCurrent} and ${isOpenSql(keyType, spans)}`),
+      ].join(';\n'),
+    )
   })
+}
+
+const lowsSql = (type: KeyType, spans: readonly Span[]): string =>
+  `${quoteText(`{${spans.map(({ low }) => `"${low.replaceAll(/["\\]/g, '\\$&')}"`).join(',')}}`)}::${type}[]`
+
+/** SQL: the shard of `tenant` is open. The bounds begin and end in turn the runs of open shards. */
+function isOpenSql(type: KeyType, spans: readonly Span[]): string {
+  const bounds = spans.filter(({ opening }, at) => (opening === null) !== ((spans[at - 1]?.opening ?? null) === null))
+  return `width_bucket(tenant, ${lowsSql(type, bounds)}) % 2 = 1`
 }
 
 /**
@@ -103,14 +119,13 @@ function searchSql(type: KeyType, version: number, spans: readonly Span[]): stri
     return `if ${tenant} < ${quoteText(spans[half]?.low ?? '')} then ${searchSql(type, version, spans.slice(0, half))}
     else ${searchSql(type, version, spans.slice(half))} end if;`
   }
-  const lows = quoteText(`{${spans.map(({ low }) => `"${low.replaceAll(/["\\]/g, '\\$&')}"`).join(',')}}`)
   // A session may have `array_nulls` off.
   const its = (field: 'opening' | 'lease'): string =>
     `('{${spans.map((span) => span[field] ?? 0).join(',')}}'::integer[])[i]`
   // Shards usually share one lease, which then needs no array.
   const leases = [...new Set(spans.flatMap(({ lease }) => lease ?? []))]
   const leaseAndVersion = leases.length === 1 ? `'/${leases[0]}/${version}'` : `'/', ${its('lease')}, '/${version}'`
-  return `i := width_bucket(${tenant}, ${lows}::${type}[]);
+  return `i := width_bucket(${tenant}, ${lowsSql(type, spans)});
     declare opening integer := ${its('opening')}; begin
       if opening > 0 and pg_try_advisory_xact_lock_shared(${tenantLockSql(type)}, opening) and ${CALM} >= calm then
         return set_config('meridian.gates', concat(held, ' ', opening, ${leaseAndVersion}, tag), true) is not null and held = '';

@@ -19,6 +19,7 @@ import { CHANGES_SQL } from './mirror.ts'
 import { WATCH_SQL } from './read-lease.ts'
 import { TENANT_TRIGGERS, tenantChangeSql, tenantTriggerSql } from './tenant-change-sql.ts'
 import { UPDATE_OF_SQL } from './update-of-sql.ts'
+import { willInsertSql, WITHHOLD_TRIGGER, withholdSql, withholdTriggerSql } from './withhold-sql.ts'
 
 // The tables and triggers of the fence, which `meridian postgres install` creates. The fence keeps two databases from
 // writing the same tenant. Example: a region is cut off, and another takes over its tenants. The first database's lease
@@ -152,7 +153,7 @@ begin
 end $$;
 ${lookUpSql(type)}
 ${READERS_SQL}${globalSql(type)}
-${tenantChangeSql(type)}${UPDATE_OF_SQL}
+${tenantChangeSql(type)}${withholdSql(type)}${UPDATE_OF_SQL}
 ${CHANGES_SQL}
 ${WATCH_SQL}
 
@@ -186,12 +187,15 @@ create or replace function meridian.open_token(tenant text) returns text languag
 export const openFenceSql = (type: KeyType): string => `
 select pg_advisory_xact_lock(${CHANGE_LOCK});
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;${admitCopiesSql(type)}
+${willInsertSql(type, 'true')};
 create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;
 create or replace function meridian.at_late_check() returns trigger language plpgsql as $$ begin return null; end $$;
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 
-/** The row triggers of a sharded table, which PostgreSQL copies to its partitions. `TENANT_TRIGGERS` check a change of tenant. */
-export const ROW_TRIGGERS = ['meridian_write', 'meridian_delete', ...TENANT_TRIGGERS] as const
+/** The row triggers that a global table lacks. `TENANT_TRIGGERS` check a change of tenant. */
+export const ONLY_WITH_TENANT = [...TENANT_TRIGGERS, WITHHOLD_TRIGGER] as const
+/** The row triggers of a sharded table, which PostgreSQL copies to its partitions. */
+export const ROW_TRIGGERS = ['meridian_write', 'meridian_delete', ...ONLY_WITH_TENANT] as const
 export const TRUNCATE_TRIGGER = 'meridian_truncate'
 
 /**
@@ -225,7 +229,7 @@ export function rowTriggerSql(
     meridian_write: admits('meridian_write', 'insert or update', 'new'),
     meridian_delete: admits('meridian_delete', 'delete', 'old'),
   }
-  return isGlobal ? fence : { ...fence, ...tenantTriggerSql(table) }
+  return isGlobal ? fence : { ...fence, ...tenantTriggerSql(table), [WITHHOLD_TRIGGER]: withholdTriggerSql(table) }
 }
 
 /** Creates the trigger that refuses TRUNCATE. Partitions do not inherit it, so each needs its own. */

@@ -142,6 +142,7 @@ begin
     ${type === 'bigint' ? 'if tenant < 0 then perform meridian.admit(tenant); end if;' : ''}
     if meridian.owns(tenant) then owned := owned || tenant; end if;
   end loop;
+  if cardinality(owned) < 2 and (meridian.lacks(was) or meridian.lacks(becomes)) then perform meridian.hush(); end if;
   if cardinality(owned) = 1 then
     -- If this database has lost that tenant too, it knows nothing about the owners, and admit raises the right error.
     perform meridian.admit(owned[1]);
