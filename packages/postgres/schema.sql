@@ -5212,7 +5212,8 @@ begin
   end if;
   if unchecked > 0 then perform setval('meridian.unchecked', coalesce(pg_sequence_last_value('meridian.unchecked'), 0) + least(unchecked, 2147483648)); end if;
   -- After a move, the copy may follow the new owner before the closed shard has left the fence.
-  return jsonb_build_object('isOn', (select is_on from meridian.read_checks), 'checksNamed', (select is_on from meridian.named_checks),
+  -- Proxies of 0.8.0 read a second switch.
+  return (select jsonb_build_object('isOn', is_on, 'checksNamed', is_on) from meridian.read_checks) || jsonb_build_object(
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts,
@@ -6053,12 +6054,6 @@ CREATE UNLOGGED TABLE meridian.mixed_write (
 )
 WITH (vacuum_truncate='false');
 
-CREATE TABLE meridian.named_checks (
-    single boolean DEFAULT true NOT NULL,
-    is_on boolean NOT NULL,
-    CONSTRAINT named_checks_single_check CHECK (single)
-);
-
 CREATE UNLOGGED SEQUENCE meridian.narrowed
     START WITH 1
     INCREMENT BY 1
@@ -6337,7 +6332,6 @@ CREATE UNLOGGED SEQUENCE meridian.purges
 CREATE TABLE meridian.read_checks (
     single boolean DEFAULT true NOT NULL,
     is_on boolean NOT NULL,
-    has_agent boolean DEFAULT false NOT NULL,
     CONSTRAINT read_checks_single_check CHECK (single)
 );
 
@@ -6747,9 +6741,6 @@ ALTER TABLE ONLY meridian.mixed_secret
 ALTER TABLE ONLY meridian.mixed_since
     ADD CONSTRAINT mixed_since_pkey PRIMARY KEY (single);
 
-ALTER TABLE ONLY meridian.named_checks
-    ADD CONSTRAINT named_checks_pkey PRIMARY KEY (single);
-
 ALTER TABLE ONLY meridian.proof
     ADD CONSTRAINT proof_pkey PRIMARY KEY (id);
 
@@ -7090,10 +7081,6 @@ ALTER TABLE meridian.mixed_secret ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_since FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.mixed_since ENABLE ALWAYS TRIGGER only_agent;
-
-CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.named_checks FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
-
-ALTER TABLE meridian.named_checks ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.read_checks FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

@@ -372,36 +372,17 @@ describe('a session without a tenant', () => {
     await regions.until('the checks are on', async () => (await failure(app, lock)).startsWith('0A000'))
   })
 
-  it('is only counted with a tenant, if the keyspace comes from 0.6.0', async () => {
-    const [app, lock] = [await connect('shop/1'), 'select from accounts for update']
-    const command = `postgres read-checks ${regions.us.database.url()}`
-    await regions.us.sql('update meridian.named_checks set is_on = false')
-    await regions.until('the checks are off', async () => (await failure(app, lock)) === 'none')
-    expect(await failure(await connect(), lock)).toMatch(/^0A000/)
-    await regions.until('it is counted', async () =>
-      /name a tenant.* [1-9]\d* statement/.test(await regions.command(command)),
-    )
-    await regions.command(`${command} --on`)
-    await regions.until('the checks are on', async () => (await failure(app, lock)).startsWith('0A000'))
-  })
-
-  it('is not checked after an upgrade, until its agent is new and a person says so', async () => {
+  it('is checked after an upgrade', async () => {
     const database = await servers[0].createDatabase('upgraded', SCHEMA)
     const db = await database.connect()
     const tables = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['accounts'] })
     await install(db, tables, { keyType: 'bigint' })
-    await db.query('drop table meridian.named_checks; update meridian.installation set version = 4')
+    await db.query('update meridian.read_checks set is_on = false')
     await install(db, tables, { keyType: 'bigint' })
-    expect(await uncheckedLines(db, 'shop')).toEqual([
-      expect.stringContaining('sessions that name a tenant are not checked'),
-    ])
-    await db.query(
-      `drop table meridian.read_checks; update meridian.installation set version = 3; update meridian.agent set node = 'old'`,
-    )
+    expect(await uncheckedLines(db, 'shop')).toHaveLength(1)
+    await db.query('update meridian.installation set version = 6')
     await install(db, tables, { keyType: 'bigint' })
-    const command = `postgres read-checks ${database.url()}`
-    expect(await regions.command(command)).toContain('the checks are off')
-    await expect(regions.command(`${command} --on`)).rejects.toThrow('Upgrade all agents first')
+    expect(await uncheckedLines(db, 'shop')).toEqual([])
   })
 
   it('is served as before by a database that is not upgraded', async () => {

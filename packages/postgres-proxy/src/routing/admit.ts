@@ -145,19 +145,17 @@ function mayUseRegionalState({ destinations, tenancy, server, locks }: RoutedSes
 
 /**
  * Before the first catalog is loaded, nothing can be analyzed. A statement then runs only if an analysis could not change its
- * route: all checks are off, or the database will reject it anyway, or neither its rows nor regional state need checking.
+ * route: the checks are off, or the database will reject it anyway, or neither its rows nor regional state need checking.
  */
 function withoutCatalog(session: RoutedSession, statement: Statement, checksRows: boolean, sinceMs: number): Admission {
   const { destinations, server, tenancy, watch } = session
   const view = destinations.copyAt(server.address)?.view
-  // The checks have two switches: `isOn` for all sessions, and `checksNamed` for those that name a tenant.
-  const areChecksOff = view !== undefined && !(tenancy.current === undefined ? view.isOn : view.checksNamed)
   // The text ends the transaction, as by COMMIT, and has no further work after that.
   const onlyEnds = watch.ending() !== undefined && statement.shape.afterEnd !== 'work'
   const mayRun =
     view?.isOn === false ||
     isRejected(session, statement) ||
-    ((!checksRows || areChecksOff || onlyEnds) && !mayUseRegionalState(session, statement))
+    ((!checksRows || onlyEnds) && !mayUseRegionalState(session, statement))
   if (!mayRun) return awaitCatalog(session, sinceMs)
   // The call is made for its side effect: it starts to load the catalog.
   if (tenancy.current === undefined) isCatalogFresh(session)

@@ -278,11 +278,9 @@ export class SessionRouter implements RouterView {
       const isRevealed = tenants?.length === 0 && lookUps?.length === 1 && openIf === undefined
       this.#writing.push(isRevealed ? lookUps[0] : undefined)
     }
-    // The checks of reads have one switch for sessions without a tenant, and one for those with a tenant.
-    const areChecksOn = tenancy.current === undefined ? copy.view.isOn : copy.view.checksNamed === true
     // The statement must fail if the database purges (deletes) copied rows while it runs, which ends the copy's `era`. It is
     // exempt if it uses no tenant table (`none`), or only the session's own tenant (`named-tenant`), whose rows are no copies.
-    if (analysis.reach !== 'none' && areChecksOn && route?.reason !== 'named-tenant')
+    if (analysis.reach !== 'none' && copy.view.isOn && route?.reason !== 'named-tenant')
       transaction.permit?.reads(copy.era)
     // A later write may take the transaction to a database that lacks the rows of this read, and so could not repeat it. The
     // route says whether the replay there may skip the read.

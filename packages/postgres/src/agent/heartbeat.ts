@@ -5,7 +5,6 @@ import type { Connections } from '../db/connections.ts'
 import { PULSE_EVERY_MS, readInputs } from '../pulse/pulse.ts'
 import type { Pulse, Reading } from '../pulse/pulse.ts'
 import { endLeases } from '../stored/fence/fence.ts'
-import { announceAgent } from '../stored/read-checks.ts'
 import type { InputName } from '../stored/sql/pulse-sql.ts'
 import { isSynchronous } from '../streams/plan/synchronous.ts'
 import type { Session } from '../streams/session.ts'
@@ -48,7 +47,6 @@ export async function writeMarks(
 ): Promise<void> {
   // With a connection of their own, the digests are planned only once.
   const connections = session.connections.separatePool()
-  await connections.use(announceAgent)
   for (;;) {
     await clock.sleep(PULSE_EVERY_MS + JITTER_MS * (2 * Math.random() - 1), signal)
     const { state } = session

@@ -13,7 +13,6 @@ import { LEASES } from '../stored/fence/lease-groups.ts'
 import type { FenceMirror, ShardRow } from '../stored/fence/mirror.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { observe } from '../stored/observe.ts'
-import { readChecks } from '../stored/read-checks.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { skipUnseenIds } from '../streams/ids/skip-unseen-ids.ts'
 import { isSynchronous } from '../streams/plan/synchronous.ts'
@@ -60,8 +59,6 @@ export interface ForcedOpen {
   readonly foreignStandbys: string | undefined
   /** WAL that may still be written before PostgreSQL gives up the slot that lists lost transactions. Undefined: no limit. */
   readonly walRoomBytes: number | undefined
-  /** The database has an agent of version 0.5.0, which would take the forced lease back. */
-  readonly hasOldAgent: boolean
 }
 
 /**
@@ -113,7 +110,6 @@ export function forceOpen(db: Database, order: ForceOrder): Promise<ForcedOpen> 
         db,
         `select min(safe_wal_size)::float8 from pg_replication_slots where database = current_database() and slot_name ~ '^meridian_'`,
       ),
-      hasOldAgent: (await readChecks(db)).hasOldAgent,
     }
   })
 }

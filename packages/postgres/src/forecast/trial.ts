@@ -202,7 +202,6 @@ function factsOf(
       ownsAll: placement.ownsAll === true,
       // The proxy's checks, which keep statements off an incomplete or stale copy, are switched on.
       hasChecks: true,
-      hasChecksForTenants: true,
       // Whether this is the database in which the proxy runs sessions without a tenant.
       isReading: database === 'own' && placement.isOutsideRegion !== true,
       isCatalogFresh: true,

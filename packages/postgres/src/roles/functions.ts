@@ -1,5 +1,4 @@
 import { STREAM_FUNCTIONS, streamFunctionsSql } from '../db/stream-login-sql.ts'
-import { HIDE_ERRORS_BODY } from '../stored/fence/withhold-sql.ts'
 import { ADDRESS_RULES_BODY } from './address-rules.ts'
 import {
   copyComment,
@@ -127,6 +126,16 @@ end $change$`
 
 /** A query for the secrets of all roles that could belong to an application. */
 export const SECRETS_SQL = 'select oid, rolpassword from pg_authid where not rolsuper and not rolreplication'
+
+/**
+ * Keeps a transaction's errors out of the log. The level `log` keeps what `log_statement` and audit extensions
+ * write, so a role hides no more than with an exception handler.
+ */
+const HIDE_ERRORS_BODY = `
+begin
+  perform set_config('log_min_error_statement', 'panic', true);
+  if current_setting('log_min_messages') not in ('fatal', 'panic') then perform set_config('log_min_messages', 'log', true); end if;
+end`
 
 const FOR_ROLES = ['meridian.role_secrets()', 'meridian.change_role(text, text, text)']
 const FUNCTIONS = [...FOR_ROLES, 'meridian.address_rules()', 'meridian.hide_errors()', ...STREAM_FUNCTIONS]

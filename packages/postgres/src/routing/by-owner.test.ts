@@ -85,7 +85,6 @@ function factsOf(at) {
       state: at.mayOwnAll ? 'owner' : at.copy === 'absent' ? 'absent' : 'complete',
       ownsAll: false,
       hasChecks: true,
-      hasChecksForTenants: true,
       isReading: at.isReading,
       hasPolled: at.hasPolled,
       hasLatest: at.hasLatest,

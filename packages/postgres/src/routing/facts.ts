@@ -128,9 +128,8 @@ interface DatabaseFacts {
   readonly state: 'owner' | 'complete' | 'coming' | 'absent' | undefined
   /** The database owns every tenant, and no move has begun. */
   readonly ownsAll: boolean
-  /** Whether the proxy's checks are switched on at all, and for sessions with a tenant. If not, statements are only counted. */
+  /** Whether the proxy's checks are switched on. If not, statements are only counted. */
   readonly hasChecks: boolean
-  readonly hasChecksForTenants: boolean
   /** This is the reading database, in which the proxy runs sessions without a tenant. */
   readonly isReading: boolean
   /**
@@ -293,11 +292,7 @@ export interface Situation extends Owned {
   readonly hasObstacles?: boolean
 }
 
-/**
- * Whether the proxy's checks apply to this session.
- */
-export const areChecksOn = ({ session, database }: Facts): boolean =>
-  session.hasTenant ? database.hasChecksForTenants : database.hasChecks
+export const areChecksOn = ({ database }: Facts): boolean => database.hasChecks
 
 /** Whether the session's statements must see every commit that was acknowledged before they arrived. */
 export const readsExactly = (facts: Facts): boolean => facts.session.isExact && areChecksOn(facts)

@@ -8,8 +8,8 @@
 // may write a tenant. A local table is not replicated. A route of the kind `ask` makes the proxy fetch a fact, and call again.
 //
 // A session `hasTenant` if it or its transaction has named a tenant, and then runs at that owner. With `hasLastingTenant`, that
-// name outlasts the transaction. An operator can switch the proxy's checks off, for all sessions (`hasChecks`) or only for
-// those with a tenant (`hasChecksForTenants`). The proxy then runs and counts what it would refuse.
+// name outlasts the transaction. An operator can switch the proxy's checks off (`hasChecks`). The proxy then runs and counts
+// what it would refuse.
 
 import { quoteName } from '../db/quoting.ts'
 import type { StatementAnalysis } from '../statements/analysis.ts'
@@ -143,7 +143,7 @@ function routeCertainUses(
   if (unsafe.length > 0 && database.hasChecks && !session.areSettingsKnown && !transaction.hasFailed)
     return { kind: 'ask', reason: 'settings' }
   const unmet = unsafe.filter((use) => !session.regional.includes(use))
-  const checked = unmet.filter((use) => (use === 'tables' ? database.hasChecksForTenants : database.hasChecks))
+  const checked = database.hasChecks ? unmet : []
   const refused = checked.find((use) => IS_SAFE[use](facts) === false)
   const use = refused ?? checked[0]
   if (use === undefined) {

@@ -13,24 +13,14 @@ import { COPY_LEASE } from './sql/copy-lease-sql.ts'
 /** Whether proxies check what sessions read in a database. */
 export interface ReadChecks {
   readonly isOn: boolean
-  /** Whether sessions that name a tenant are checked too. After an upgrade from 0.6.0, their statements are only counted. */
-  readonly checksNamed: boolean
-  /** Whether the agent is of an earlier release, which deletes copies without waiting for readers. */
-  readonly hasOldAgent: boolean
   /** Statements that the checks would have held, led elsewhere or refused. A crash or a switch begins the count anew. */
   readonly unchecked: number
 }
 
-/** The schema of 0.6.0 lacks this table. */
-const hasNamedChecks = async (db: Database): Promise<boolean> =>
-  (await value<boolean>(db, `select to_regclass('meridian.named_checks') is not null`)) === true
-
 export async function readChecks(db: Database): Promise<ReadChecks> {
-  const named = (await hasNamedChecks(db)) ? '(select n.is_on from meridian.named_checks n)' : 'false'
   const [found] = await rows<ReadChecks>(
     db,
-    `select is_on as "isOn", is_on and ${named} as "checksNamed", node is not null and not has_agent as "hasOldAgent",
-       coalesce(pg_sequence_last_value('meridian.unchecked'), 0)::float8 as unchecked from meridian.read_checks, meridian.agent`,
+    `select is_on as "isOn", coalesce(pg_sequence_last_value('meridian.unchecked'), 0)::float8 as unchecked from meridian.read_checks`,
   )
   if (found === undefined) throw new Error('assertion: meridian.read_checks has no row')
   return found
@@ -38,27 +28,16 @@ export async function readChecks(db: Database): Promise<ReadChecks> {
 
 /** Turns the checks on or off. Proxies follow within a second. */
 export async function switchChecks(db: Database, isOn: boolean): Promise<void> {
-  for (const table of (await hasNamedChecks(db)) ? ['read_checks', 'named_checks'] : ['read_checks'])
-    await db.query(
-      `update meridian.${table} set is_on = $1 where is_on <> $1 returning setval('meridian.unchecked', 0)`,
-      [isOn],
-    )
+  const sql = `update meridian.read_checks set is_on = $1 where is_on <> $1 returning setval('meridian.unchecked', 0)`
+  await db.query(sql, [isOn])
 }
 
-/** Records that this database's agent calls {@link outlastCopyLeases} before it deletes rows. */
-export async function announceAgent(db: Database): Promise<void> {
-  await db.query('update meridian.read_checks set has_agent = true where not has_agent')
-}
-
-/** The warning for `status`. Empty if all checks are on. */
+/** The warning for `status`. Empty if the checks are on. */
 export async function uncheckedLines(db: Database, keyspace: string): Promise<string[]> {
-  const { isOn, checksNamed, unchecked } = await readChecks(db)
-  if (checksNamed) return []
-  const risk = isOn
-    ? 'sessions that name a tenant are not checked, and may read old or missing rows of other tenants'
-    : 'sessions without a tenant are not checked, and may read old or missing rows'
+  const { isOn, unchecked } = await readChecks(db)
+  if (isOn) return []
   return [
-    `${risk}. The checks would have delayed, rerouted or refused ${counted(unchecked, 'statement')}. ` +
+    `sessions are not checked, and may read old or missing rows. The checks would have delayed, rerouted or refused ${counted(unchecked, 'statement')}. ` +
       `Switch them on: meridian postgres read-checks ${keyspace} --on`,
   ]
 }

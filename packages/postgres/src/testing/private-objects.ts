@@ -45,7 +45,6 @@ export const PRIVATE_RELATIONS = namesIn(`
   late_check local_table lost lost_dropped lost_dropped_n_seq lost_n_seq
   mark materialized_view migration mixed_count mixed_decision mixed_forgotten mixed_receipt mixed_request
   mixed_secret mixed_since mixed_trip_ms mixed_votes
-  named_checks
   openings
   packet packet_header parameters pending_claim proof proxy_session purges
   read_checks reader reader_list recalls restore restore_point right_until role_record role_secret

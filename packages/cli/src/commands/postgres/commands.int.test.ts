@@ -315,3 +315,29 @@ it('installs the choices of a tables file, and advises an older keyspace to exem
   expect(await claims('--on')).toContain(`meridian postgres claims shop --exempt '"Files_pkey"'`)
   expect(await claims('--exempt', '"Files_pkey"')).toMatch(/"Files_pkey" is exempt\n.* is exempt\n$/)
 })
+
+it('claims unique values in a new keyspace, and asks before an upgrade sends their hashes to other regions', async () => {
+  const database = await server.createDatabase(
+    'choosing',
+    'create table users (id int primary key); create table notes (t int, id int, slug text unique, primary key (t, id))',
+  )
+  const args = [database.url(), ...(await tables('keyspace: shop\ncolumn: t\ntables: [notes]\nglobal: [users]'))]
+  const db = await database.connect()
+  const claims = async (): Promise<string> => (await postgres('claims', database.url())).stdout
+  const forget = () => db.query('delete from meridian.claim_settings; update meridian.installation set version = 6')
+
+  expect(await postgres('install', ...args)).toMatchObject({ exit: 0 })
+  expect(await claims()).toContain('claims are on')
+  await forget()
+  expect(await postgres('install', ...args)).toMatchObject({ exit: 0 })
+  expect(await claims()).toContain('claims are on')
+
+  await forget()
+  const slot = 'meridian_0123456789ab_0123456789ab'
+  await db.query(`select pg_create_logical_replication_slot('${slot}', 'pgoutput')`)
+  expect((await postgres('install', ...args)).stderr).toMatch(/notes_slug_key.*--claims on/s)
+  expect((await db.query('select version from meridian.installation')).rows).toEqual([{ version: 6 }])
+  expect(await postgres('install', ...args, '--claims', 'off')).toMatchObject({ exit: 0 })
+  expect(await claims()).toContain('claims are off')
+  await db.query(`select pg_drop_replication_slot('${slot}')`)
+})

@@ -9,6 +9,7 @@
 // owner write it. A stream is logical replication between two databases, and a copy is the rows that it has brought. A
 // restriction limits the regions that may store a tenant. The quarantine lists the transactions that a failover has lost. Exit
 // code 6 means that the command has worked, and has found a problem.
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { durationMs, keyspaceName, parseShardId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
@@ -155,6 +156,12 @@ function addSetupCommands(postgres: Command): void {
     .option(...TABLES)
     .option(...NO_STREAMS)
     .option('--adopt', 'if all databases are empty, let the first take writes at once')
+    .addOption(
+      new Option(
+        '--claims <state>',
+        'whether unique values are claimed in a keyspace without such a choice (default: on)',
+      ).choices(['on', 'off']),
+    )
     .option(...DRY_RUN)
     .addOption(lockTimeout())
     .action(running('runInstall'))
@@ -208,11 +215,11 @@ function addReadChecksCommand(postgres: Command): void {
     postgres,
     'read-checks',
     'Show or switch the checks of statements that can reach a copy.',
-    'With the checks on, proxies let a session read only a complete and current copy. A new keyspace begins with them on. ' +
-      'An upgraded one only counts the statements that they would delay, reroute or refuse.',
+    'With the checks on, proxies let a session read only a complete and current copy. They are on by default. ' +
+      'With them off, proxies only count the statements that they would delay, reroute or refuse.',
   )
   checks
-    .option('--on', 'switch them on; all agents must be upgraded')
+    .option('--on', 'switch them on')
     .option('--off', 'switch them off: sessions may then read old or missing rows')
     .action(async (named: string[], options: ReadChecksOptions, self: Command) =>
       (await import('./read-checks.ts')).runReadChecks(contextOf(self), named, options),
@@ -229,7 +236,7 @@ function addClaimsCommand(postgres: Command): void {
       'a hash of each value, and refuses a second writer. Name all databases of the keyspace.',
   )
   claims
-    .option('--on', 'switch them on; all agents and proxies must be upgraded')
+    .option('--on', 'switch them on')
     .option('--off', 'switch them off: two regions may then accept the same value')
     .option('--exempt <index...>', 'do not claim the values of these indexes, such as random tokens')
     .option('--include <index...>', 'claim these indexes, although they are exempt or UUID primary keys')

@@ -75,7 +75,6 @@ export async function runForceOpen(
       endedSessions: done.endedSessions ?? null,
       foreignStandbys: done.foreignStandbys ?? null,
       walRoomBytes: done.walRoomBytes ?? null,
-      hasOldAgent: done.hasOldAgent,
     }),
     () => {
       const count = done.shards.filter(({ hindrance }) => hindrance === undefined).length
@@ -93,10 +92,7 @@ export async function runForceOpen(
   )
 }
 
-function remarks(
-  { shards, endedSessions, foreignStandbys, walRoomBytes, hasOldAgent }: ForcedOpen,
-  dryRun: boolean,
-): string[] {
+function remarks({ shards, endedSessions, foreignStandbys, walRoomBytes }: ForcedOpen, dryRun: boolean): string[] {
   const closed = Object.entries(WHY_CLOSED).flatMap(([kind, why]) => {
     const some = shards.flatMap(({ shard, hindrance }) => (hindrance === kind ? [shard] : []))
     return some.length === 0 ? [] : [`Left closed: ${shardsText(some)} (${why}).`]
@@ -109,7 +105,6 @@ function remarks(
       `Commits still wait for ${foreignStandbys}: Meridian has not set that in synchronous_standby_names.`,
     walRoomBytes !== undefined &&
       `After ${Math.max(0, Math.floor(walRoomBytes / 2 ** 20))} MiB more of WAL, lost transactions can no longer be listed. To gain room, raise max_slot_wal_keep_size.`,
-    hasOldAgent && 'Its agent is of an earlier release, and takes the lease back. Keep it stopped, or upgrade it.',
   ].filter((line) => line !== false)
 }
 

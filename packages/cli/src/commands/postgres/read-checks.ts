@@ -18,29 +18,19 @@ export async function runReadChecks(
   const { on = false, off = false } = options
   if (on && off) throw new MeridianError('INVALID_ARGUMENT', 'give only one of --on and --off')
   await withDatabases(context, named, options, async (all) => {
-    for (const [name, db] of all) {
-      await readInstallation(db)
-      if (on && (await readChecks(db)).hasOldAgent)
-        throw new MeridianError(
-          'VERSION_MISMATCH',
-          `the agent of ${name} is of an earlier release. Upgrade all agents first`,
-        )
-    }
+    for (const db of all.values()) await readInstallation(db)
     if (on || off) for (const db of all.values()) await switchChecks(db, on)
     const databases = await Promise.all(
-      [...all].map(async ([database, db]) => {
-        const { isOn, checksNamed, unchecked } = await readChecks(db)
-        return { database, isOn, checksNamed, unchecked }
-      }),
+      [...all].map(async ([database, db]) => ({ database, ...(await readChecks(db)) })),
     )
     context.terminal.show(
       () => ({ databases }),
       () =>
-        databases.map(({ database, isOn, checksNamed, unchecked }) =>
+        databases.map(({ database, isOn, unchecked }) =>
           printable(
-            checksNamed
+            isOn
               ? `${database}: the checks are on.`
-              : `${database}: the checks are off${isOn ? ' for sessions that name a tenant' : ''}. They would have delayed, rerouted or refused ${counted(unchecked, 'statement')}.`,
+              : `${database}: the checks are off. They would have delayed, rerouted or refused ${counted(unchecked, 'statement')}.`,
           ),
         ),
     )

@@ -1,7 +1,15 @@
 // `meridian postgres check` lists what keeps databases from working behind Meridian. `meridian postgres install` runs that
 // check, and then installs the fence: triggers that refuse writes to tenants that a database does not own. A database that has
 // rows is "adopted": it goes on accepting all writes until the cluster has assigned its tenants.
-import { check, CLAIMS_ON, hasDdlGuard, installSteps, readClaimSettings, runSteps } from '@meridian/postgres'
+import {
+  check,
+  CLAIMS_ON,
+  hasDdlGuard,
+  installSteps,
+  readClaimSettings,
+  runSteps,
+  switchClaims,
+} from '@meridian/postgres'
 import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
@@ -11,6 +19,7 @@ import type { CommandContext } from '../../program/program.ts'
 import { reportLines } from './finding-lines.ts'
 import { screenLines } from './finding-screen.ts'
 import { showFixScript } from './fix-script.ts'
+import { demandClaimsChoice } from './migrate/claims-choice.ts'
 import { skippedIndexLines } from './skipped-index-lines.ts'
 import { loadTables, withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
@@ -23,6 +32,7 @@ export interface SetupOptions extends DatabaseOptions {
   readonly sql?: boolean
   readonly all?: boolean
   readonly adopt?: boolean
+  readonly claims?: 'on' | 'off'
   readonly force?: boolean
   readonly yes?: boolean
   readonly lockTimeout: number
@@ -67,12 +77,13 @@ export async function runInstall(
     const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
     if (options.adopt === true && checked[0]?.installed === true)
       terminal.note('--adopt has no effect: only the first installation decides it')
-    // A claim is a record, in one region, of a value of a unique index, so that no two regions can accept the same value. A
-    // tables file with the key `claims` switches claims on in the first installation. A database that is added later copies the
-    // settings of one that has the fence (`model`).
-    const model = [...databases.values()].find((_, at) => checked[at]?.installed)
-    const claims = tables.claims && (model === undefined ? CLAIMS_ON : await readClaimSettings(model))
-    if (claims === CLAIMS_ON) terminal.note('the tables file has the key "claims", so unique values are claimed')
+    // A database that is added later gets the claim settings of the others.
+    const stored = await Promise.all([...databases.values()].map(readClaimSettings))
+    const chosen = stored.find((each) => each !== undefined)
+    if (chosen !== undefined && options.claims !== undefined)
+      terminal.note('--claims has no effect: this keyspace has a choice. Change it with meridian postgres claims')
+    if (chosen === undefined && options.claims === undefined) await demandClaimsChoice([...databases.values()], checked)
+    const claims = chosen ?? (options.claims === 'off' ? { ...CLAIMS_ON, isOn: false, wasOn: false } : CLAIMS_ON)
     const plans: (Plan & Report & { readonly adopted: boolean })[] = []
     for (const [at, [database, db]] of [...databases].entries()) {
       const report = reports[at]
@@ -92,6 +103,9 @@ export async function runInstall(
         )
       plans.push({ ...report, adopted, steps })
     }
+    // Claims add a replicated table, so all databases must have this release's schema first.
+    for (const db of dryRun ? [] : databases.values())
+      if ((await readClaimSettings(db)) === undefined) await switchClaims(db, claims)
     const warnings = countOf(reports, 'warning')
     if (warnings > 0) terminal.note(`${counted(warnings, 'warning')}: see meridian postgres check`)
     const state = ({ installed, adopted }: (typeof plans)[number]): string =>

@@ -32,7 +32,7 @@ const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 /**
  * What the polls of one database have shown. Its times are by `systemClock`.
  *
- * - `isOn`, `checksNamed`: the proxy's checks of reads are switched on, and also for sessions that name a tenant.
+ * - `isOn`: the proxy's checks of reads are switched on.
  * - `state`: the database is the `owner` of all tenants, or its copy is `complete`, still `coming`, or `absent` for some tenants.
  * - `isUnread`: earlier commits need not wait for this copy. No proxy has a copy lease there, and none will get one until the
  *   copy has those commits.
@@ -44,10 +44,7 @@ const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
  *     2.5 s old, and grants none       13          13            10.5         9.7
  *     incomplete                       14          13            10.5         9.7
  */
-export interface CopyView extends Pick<
-  CopyStatus,
-  'isOn' | 'checksNamed' | 'homeNode' | 'state' | 'isUnread' | 'receipts'
-> {
+export interface CopyView extends Pick<CopyStatus, 'isOn' | 'homeNode' | 'state' | 'isUnread' | 'receipts'> {
   /** When the last poll was sent. */
   readonly polledAtMs: number
   /** When the proxy sent the last poll that found the copy complete. A move interrupts completeness for a moment. */
@@ -163,7 +160,6 @@ export function viewAfter(
   const { completeAtMs, currentAtMs, leasedAtMs } = before
   const seen = {
     isOn,
-    checksNamed: isOn && status.checksNamed === true,
     state,
     isUnread,
     receipts,

@@ -177,7 +177,6 @@ function databaseFacts(
     // The checks keep statements from an incomplete or old copy. An operator can switch them off: for all sessions, or only for
     // those that name a tenant.
     hasChecks: view?.isOn === true,
-    hasChecksForTenants: view?.checksNamed === true,
     isReading: server.address === destinations.reading.address,
     // The catalog is the proxy's cached schema. It matters only if the route depends on the statement's rows (`checksRows`),
     // which it does not at the owner of all tenants. A name that the catalog lacks may have been created a moment ago, so only a

@@ -16,7 +16,7 @@ import { childFindings } from './child-findings.ts'
 import { eventTriggerFindings } from './event-trigger-findings.ts'
 import { exposureFindings } from './exposure-findings.ts'
 import { extensionFindings } from './extension-findings.ts'
-import { asWarning, refused, warning } from './finding.ts'
+import { refused, warning } from './finding.ts'
 import type { Finding, OnProgress } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
 import { ddlGuardFindings, installedFindings } from './installed-findings.ts'
@@ -79,11 +79,6 @@ interface Inspected extends WithTables, Omit<Checked, 'findings'> {
 }
 
 const NAMES_MAX = 10
-/**
- * Findings that are only warnings in an upgrade: a function that depends on the search path, and passwords in the server's log.
- * Earlier releases accepted them, and the database's agent (its managing process) does not serve until the upgrade is done.
- */
-const PASSED_BY_UPGRADES = ['function-path', 'password-logged']
 
 /**
  * Finds what stands in the way of sharding these databases, one for each region. It changes nothing, but may read whole tables.
@@ -244,9 +239,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     copied,
     skippedIndexes: unique.skipped,
     claims: unique.plan,
-    findings: findings.map((each) =>
-      installation?.isOutdated === true && PASSED_BY_UPGRADES.includes(each.code) ? asWarning(each) : each,
-    ),
+    findings,
   }
 }
 

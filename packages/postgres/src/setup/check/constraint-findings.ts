@@ -14,7 +14,7 @@ import { formatRow, namingColumns, textsSql } from './unique-rules.ts'
 
 /**
  * Refuses stored rows that violate a deferrable or NOT VALID constraint. In an upgrade of Meridian these are only warnings,
- * because the database's agent (its managing process) does not serve until the upgrade is done.
+ * because the rows cannot be corrected until the database serves again.
  */
 export async function rowFindings(db: Database, table: ReplicatedTable): Promise<Finding[]> {
   const [subject, tenant] = [formatTable(table), (table.via ? table.via.present : table.tenant)?.name ?? NO_TENANT]

@@ -422,7 +422,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     await one.query('create sequence public.late')
     expect(said(await findingsOf(one, tables), 'sequence')).toEqual([expect.stringMatching(/^refused late/)])
     await one.query('update meridian.installation set version = version - 1')
-    expect(said(await findingsOf(one, tables), 'sequence')).toEqual([expect.stringMatching(/^warning late/)])
+    expect(said(await findingsOf(one, tables), 'sequence')).toEqual([expect.stringMatching(/^refused late/)])
   })
 
   it('names the grants for every kind of object in a schema that the agent may not use', async () => {

@@ -9,7 +9,7 @@ import { absolute, blockSizeOf, interleaveSql, valuesLeft } from '../../stored/s
 import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
 import { isSame } from '../catalog.ts'
 import type { ReplicatedTable } from '../catalog.ts'
-import { asWarning, inGeneral, needing, refused, warning } from './finding.ts'
+import { inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding, OnProgress } from './finding.ts'
 import { furthestValue, planSequence } from './sequence-plan.ts'
 import type { SequenceChange, SequenceFault, SequenceInstance } from './sequence-plan.ts'
@@ -37,8 +37,6 @@ const FAULTS: Readonly<Record<Exclude<SequenceFault, 'increment'>, string>> = {
   blocks: 'has blocks of ids that overlap those of another database',
   cycle: 'loses its offset when its cycle begins again',
 }
-/** Version 0.6.0 refused these faults in a column's sequence. No other finding may stop an upgrade. */
-const REFUSED_IN_UPGRADES: readonly SequenceFault[] = ['increment', 'offset', 'behind-rows']
 
 const MAY_READ_TAKEOVERS = `select has_table_privilege('meridian.taken', 'select') and has_table_privilege('meridian.agent', 'select')`
 const TAKEOVERS = 'select node, ceil(max(opened_ms - mark_ms)) as ms from meridian.taken group by 1'
@@ -74,30 +72,21 @@ export async function addSequenceFindings(
   const databases = inspected.filter(({ copied }) => copied.length > 0)
   const installations: (Installation | undefined)[] = []
   for (const { db } of databases) installations.push(await findInstallation(db))
-  const isUpgrade = installations.some((each) => each?.isOutdated)
-  // Earlier releases have installed shared tables without these rules, and `install` must go on working there.
-  const installedShared = installations.flatMap((each) => each?.shared ?? [])
-  const isAccepted = (table: QualifiedName): boolean => includes(file.shared, table) && includes(installedShared, table)
-  const report = ({ uses, findings }: Candidate, found: Finding, isNewRule = false): void => {
-    const isTolerated = uses.length === 0 ? isUpgrade : uses.every(({ table }) => isAccepted(table))
-    findings.push(isTolerated || (isUpgrade && isNewRule) ? asWarning(found) : found)
-  }
   const lostMs = await lostByFormerDatabases(databases.filter((_, at) => installations[at]?.isOutdated === false))
   const candidates: Candidate[] = []
-  for (const database of databases) candidates.push(...(await findCandidates(database, file, isAccepted)))
+  for (const database of databases) candidates.push(...(await findCandidates(database, file)))
 
   for (const same of Map.groupBy(candidates, ({ sequence }) => quoteTable(sequence)).values()) {
     // An unreadable table has a finding of its own. No offset can be chosen until every database is readable.
     if (same.some(({ uses }) => uses.some(({ table }) => !table.isReadable))) continue
     const unreadable = same.filter(({ sequence }) => !sequence.mayUseSchema || !sequence.maySelect)
-    for (const each of unreadable) report(each, await rightsFinding(each))
+    for (const each of unreadable) each.findings.push(await rightsFinding(each))
     if (unreadable.length > 0) continue
     const instances = await readInstances(same, onProgress)
     const changes = planSequence(instances, lostMs)
     for (const own of instances) {
       const change = changes.get(own)
-      if (change !== undefined)
-        report(own, changeFinding(own, change, file), !REFUSED_IN_UPGRADES.includes(change.fault))
+      if (change !== undefined) own.findings.push(changeFinding(own, change, file))
       own.findings.push(...limitFindings(own, change?.wanted?.step ?? own.state.step, instances))
       // The sequence of an unlogged table follows that table, which has a finding of its own if it is replicated.
       if (own.sequence.isUnlogged && !(own.uses.length > 0 && own.uses.every(({ table }) => table.unlogged)))
@@ -128,13 +117,9 @@ const includes = (list: readonly QualifiedName[], name: QualifiedName): boolean 
  * Finds the sequences of one database that must be interleaved. Also reports unreadable tables, and local sequences that a
  * function uses.
  */
-async function findCandidates(
-  database: Inspected,
-  file: Tables,
-  isAccepted: (table: QualifiedName) => boolean,
-): Promise<Candidate[]> {
+async function findCandidates(database: Inspected, file: Tables): Promise<Candidate[]> {
   const { db, copied, findings } = database
-  const uncopied = await readUncopiedTables(db, file, copied, isAccepted)
+  const uncopied = await readUncopiedTables(db, file, copied)
   findings.push(...uncopied.findings)
   const usesByName = Map.groupBy(
     [...copied, ...uncopied.tables].flatMap((table) => table.columns.map((column) => ({ table, column }))),

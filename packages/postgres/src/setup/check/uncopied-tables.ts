@@ -1,11 +1,10 @@
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteName } from '../../db/quoting.ts'
-import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../catalog.ts'
 import type { ReplicatedTable, Relation } from '../catalog.ts'
-import { asWarning, needing, refused } from './finding.ts'
+import { needing, refused } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { accessFindings } from './table-findings.ts'
 
@@ -15,14 +14,11 @@ import { accessFindings } from './table-findings.ts'
 /**
  * Reads the tables that are not replicated, but whose ids matter in every region: the shared tables, and the local tables to which
  * a replicated table refers. The findings name the rights that the agent lacks on them, and on the schemas of all local tables.
- *
- * @param isAccepted whether a missing right on this table is only a warning
  */
 export async function readUncopiedTables(
   db: Database,
   { shared, local = [] }: Tables,
   copied: readonly ReplicatedTable[],
-  isAccepted: (table: QualifiedName) => boolean,
 ): Promise<{ tables: Relation[]; findings: Finding[] }> {
   if (shared.length + local.length === 0) return { tables: [], findings: [] }
   const role = (await value<string>(db, 'select current_user')) ?? ''
@@ -30,10 +26,8 @@ export async function readUncopiedTables(
   const names = [...shared, ...local.filter((table) => targets.some((target) => isSame(target, table)))]
   const tables = (await readRelations(db, names)).filter(({ root }) => root === null)
   const findings: Finding[] = []
-  for (const table of tables.filter(({ isReadable }) => !isReadable)) {
-    const lacks = await accessFindings(db, table, role)
-    findings.push(...(isAccepted(table) ? lacks.map(asWarning) : lacks))
-  }
+  for (const table of tables.filter(({ isReadable }) => !isReadable))
+    findings.push(...(await accessFindings(db, table, role)))
   const closed = await rows<{ schema: string }>(
     db,
     `select nspname as schema from pg_namespace

@@ -118,6 +118,7 @@ export async function checkUniqueIndexes(
 }
 
 const EXEMPT = 'it is exempt'
+export const CLAIMS_ARE_OFF = 'claims are off'
 
 /** Returns why an index that needs claims will have none, or undefined if it will be claimed. */
 function whyUnclaimed(
@@ -128,7 +129,7 @@ function whyUnclaimed(
   if (settings?.exempt.includes(name)) return EXEMPT
   // If the settings have the list `includedUuidKeys`, primary keys of type uuid are claimed only if they are in it.
   if (isUuidKey && settings?.includedUuidKeys?.includes(name) === false) return UUID_KEY_REASON
-  if (settings?.isOn !== true) return 'claims are off'
+  if (settings?.isOn !== true) return CLAIMS_ARE_OFF
   return obstacle ?? (hasHome ? undefined : 'the keyspace has no global table')
 }
 

@@ -27,6 +27,7 @@ import { GUARD_TRIGGERS, guardTriggerSql } from '../../stored/sql/guard-sql.ts'
 import { recordDirectorySql } from '../../stored/sql/kind-sql.ts'
 import { MISSING_GUARDS, TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import { childPlans } from '../children/child-steps.ts'
+import { MIGRATE_READ_CHECKS } from '../migrate/read-checks.ts'
 import { ddlGuardStep } from './ddl-guard.ts'
 import { DUMP_RIGHTS_SQL } from './dump-rights.ts'
 import { runSteps } from './steps.ts'
@@ -123,6 +124,7 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     ? [
         step('upgrade the fence', fenceSql(keyType), GRANTS_SQL),
         step('upgrade the schema meridian', agentSql(keyType), GRANTS_SQL),
+        step('switch the read checks on', MIGRATE_READ_CHECKS),
         TABLE_GUARDS_STEP,
       ]
     : [

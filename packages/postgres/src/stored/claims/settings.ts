@@ -31,7 +31,7 @@ export interface ClaimChoices {
 /** The settings of a new keyspace. */
 export const CLAIMS_ON: ClaimSettings = { isOn: true, wasOn: true, exempt: [], includedUuidKeys: [] }
 
-/** Undefined if claims were never switched on or off, as after an upgrade. */
+/** Undefined if claims were never switched on or off, as before an upgrade. */
 export async function readClaimSettings(db: Database): Promise<ClaimSettings | undefined> {
   const has = async (table: string): Promise<boolean> =>
     (await value(db, 'select to_regclass($1)', [table])) !== undefined

@@ -36,16 +36,6 @@ end`
   return `create or replace function meridian.will_insert(given anyelement) returns boolean language plpgsql stable as ${quoteText(body)}`
 }
 
-/**
- * The body of the superuser's function `meridian.hide_errors`. The level `log` keeps what `log_statement` and audit extensions
- * write, so a role hides no more than with an exception handler.
- */
-export const HIDE_ERRORS_BODY = `
-begin
-  perform set_config('log_min_error_statement', 'panic', true);
-  if current_setting('log_min_messages') not in ('fatal', 'panic') then perform set_config('log_min_messages', 'log', true); end if;
-end`
-
 const AS_AGENT = 'security definer set search_path = pg_catalog, pg_temp'
 
 export const withholdSql = (type: KeyType): string => `

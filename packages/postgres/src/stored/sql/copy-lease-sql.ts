@@ -34,8 +34,6 @@ export interface CommitProgress {
 export interface CopyStatus {
   /** Whether the checks of this database are on. */
   readonly isOn: boolean
-  /** Whether they are also on for sessions that have set a tenant. The schema of 0.6.0 does not report it. */
-  readonly checksNamed?: boolean
   /**
    * How much of all tenants the database has:
    *
@@ -142,16 +140,8 @@ export const COPY_LEASE = {
  *   `durable` makes the commit wait for the disk, but not for another region.
  */
 export const COPY_LEASE_SQL = `
--- Only a new installation begins with the checks on. has_agent: an agent that waits before a purge has run here.
-create table if not exists meridian.read_checks (
-  single boolean primary key default true check (single),
-  is_on boolean not null,
-  has_agent boolean not null default false
-);
-insert into meridian.read_checks (is_on) select not exists (select from meridian.installation) on conflict do nothing;
--- The same for sessions that name a tenant. A new column above would block the proxies' polls until the upgrade commits.
-create table if not exists meridian.named_checks (single boolean primary key default true check (single), is_on boolean not null);
-insert into meridian.named_checks (is_on) select not exists (select from meridian.installation) on conflict do nothing;
+create table if not exists meridian.read_checks (single boolean primary key default true check (single), is_on boolean not null);
+insert into meridian.read_checks (is_on) values (true) on conflict do nothing;
 create unlogged sequence if not exists meridian.unchecked minvalue 0;
 create unlogged sequence if not exists meridian.purges;
 -- By this clock: the end of the last copy lease, and the time before which a copy is too old for another.
@@ -217,7 +207,8 @@ begin
   end if;
   if unchecked > 0 then perform setval('meridian.unchecked', coalesce(pg_sequence_last_value('meridian.unchecked'), 0) + least(unchecked, ${2 ** 31})); end if;
   -- After a move, the copy may follow the new owner before the closed shard has left the fence.
-  return jsonb_build_object('isOn', (select is_on from meridian.read_checks), 'checksNamed', (select is_on from meridian.named_checks),
+  -- Proxies of 0.8.0 read a second switch.
+  return (select jsonb_build_object('isOn', is_on, 'checksNamed', is_on) from meridian.read_checks) || jsonb_build_object(
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts,
