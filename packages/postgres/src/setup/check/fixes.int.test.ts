@@ -344,7 +344,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     expect(said(findings, 'new-partitions')).toEqual([expect.stringContaining('warning parts:')])
   })
 
-  it('gives a shared table other ids in each region, and only warns where it is installed already', async () => {
+  it('gives a shared table other ids in each region, also where it is installed already', async () => {
     const databases = await pair(
       'shared',
       `create table people (id bigserial primary key); insert into people default values;
@@ -359,7 +359,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
       expect.stringMatching(/^refused people_id_seq: .* another row of people/),
     ])
     for (const db of [one, two]) await install(db, tables, { keyType: 'bigint' })
-    expect(said(await findingsOf(one, tables), 'sequence')).toEqual([expect.stringMatching(/^warning people_id_seq/)])
+    expect(said(await findingsOf(one, tables), 'sequence')).toEqual([expect.stringMatching(/^refused people_id_seq/)])
     expect(await followAdvice(databases, tables)).toEqual({ ran: ['sequence'], left: [] })
     for (const [from, to] of [
       [one, two],
