@@ -14,6 +14,7 @@ catalog:
   '@arethetypeswrong/core': 0.18.5
   '@bufbuild/buf': 1.75.0
   '@bufbuild/protobuf': 2.17.0
+  '@exodus/bytes': 1.16.0
   '@grpc/grpc-js': 1.14.7
   '@grpc/proto-loader': 0.8.1
   '@grpc/reflection': 1.0.4
@@ -35,6 +36,7 @@ catalog:
   etcd3: 1.1.2
   fast-check: 4.10.2
   grpc-health-check: 2.1.0
+  htmlparser2: 12.1.0
   jose: 6.3.1
   openid-client: 6.9.1
   oxfmt: 0.78.0

@@ -393,7 +393,7 @@ describe('the file on disk', () => {
     ['a byte order mark', `\uFEFF${named}`, 'São Paulo'],
     ['UTF-16', Buffer.from(`\uFEFF${named}`, 'utf16le'), 'São Paulo'],
     ['Latin-1 in a name', Buffer.from(named, 'latin1'), 't.yaml:4:1 this line is not UTF-8'],
-    ['Latin-1 in a comment', Buffer.from(`# São\n${named.replace('ã', 'a')}`, 'latin1'), 'Sao Paulo'],
+    ['Latin-1 in a comment', Buffer.from(`# São\n${named.replace('ã', 'a')}`, 'latin1'), 't.yaml:1:1 this line is not'],
     ['CR as line end', named.replaceAll('\n', '\r'), 'São Paulo'],
     ['a code fence', `\`\`\`yaml\n${named}\`\`\`\n`, 't.yaml:1:1 a code fence of Markdown'],
     ['a no-break space', named.replace('name: w', 'name:\u00a0w'), 't.yaml:1:6 a no-break space'],

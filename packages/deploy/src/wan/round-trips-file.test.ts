@@ -18,7 +18,6 @@ const ROWS = 'from;to;ms\r\nSão Paulo;Zürich;200,5\r\nSão Paulo;Tokyo;270\r\n
 test.each([
   ['UTF-8 with a byte order mark', Buffer.from(`\uFEFF${ROWS}`)],
   ['UTF-16, which spreadsheets write as "Unicode text",', Buffer.from(`\uFEFF${ROWS}`, 'utf16le')],
-  ['Windows-1252', Buffer.from(ROWS, 'latin1')],
 ])('a file in %s is read', async (_, bytes) => {
   await using own = await file('rtts.csv', bytes)
   const table = await loadLatencyTable(own.path)
@@ -43,16 +42,7 @@ test('a file in the format of regions/wan keeps its places and display names', a
   expect(table.rttMs('a', 'b')).toBe(3)
 })
 
-test.each([
-  ['a workbook', Buffer.from('PK\u0003\u0004'), 'save the table as CSV'],
-  ['compressed', Buffer.from([0x1f, 0x8b, 8]), 'gunzip'],
-  ['binary', Buffer.from([1, 2, 3, 10, 0, 5]), ':2:1 the file has a NUL byte'],
-  [
-    'in another code page',
-    Buffer.from([97, 44, 0xcc, 0xee, 0xf1, 0xea, 0xe2, 0xe0, 44, 49]),
-    ':1:1 neither UTF-8 nor Windows-1252',
-  ],
-])('a file that is %s is refused, and the error says what to do', async (_, bytes, message) => {
-  await using own = await file('rtts.csv', bytes)
-  await expect(loadLatencyTable(own.path)).rejects.toThrow(message)
+test('a file in Windows-1252 is refused, because its names would change', async () => {
+  await using own = await file('rtts.csv', Buffer.from(ROWS, 'latin1'))
+  await expect(loadLatencyTable(own.path)).rejects.toThrow(':2:1 this line is not UTF-8')
 })

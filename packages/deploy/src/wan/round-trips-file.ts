@@ -1,7 +1,7 @@
 import { readFileUpTo } from '@meridian/loop'
-import { LatencyTable, readLatencyTable, TABLE_CHARS_MAX, textOf } from '@meridian/tax'
+import { LatencyTable, readLatencyTable, TABLE_CHARS_MAX } from '@meridian/tax'
 import type { TableOptions, TableReading, TableRegion } from '@meridian/tax'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, typedText } from '@meridian/topology'
 import { fileRefusal } from '../file-refusal.ts'
 
 import { pairKey, parseWanMatrix, WanMatrix } from './wan-matrix.ts'
@@ -63,7 +63,7 @@ const isWanMatrix = (text: string, path: string): boolean => /\.ya?ml$/i.test(pa
 
 async function textAt(path: string): Promise<string> {
   try {
-    return textOf(await readFileUpTo(path, TABLE_CHARS_MAX), path)
+    return typedText(await readFileUpTo(path, TABLE_CHARS_MAX), path)
   } catch (cause) {
     if (cause instanceof MeridianError) throw cause
     throw fileRefusal(path, 'read', cause)

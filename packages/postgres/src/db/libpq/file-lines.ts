@@ -12,10 +12,5 @@ export function fileLines(what: string, file: string): string[] {
     const why = error instanceof FileTooLargeError ? 'it is larger than 4 MiB' : String(codeOf(error))
     throw new MeridianError('CONFIG_INVALID', `cannot read the ${what} ${file}: ${why}`)
   }
-  try {
-    return typedText(bytes, file).split('\n')
-  } catch {
-    // libpq compares bytes, so a comment in another encoding does not spoil the other lines.
-    return bytes.toString().split(/\r*\n/)
-  }
+  return typedText(bytes, file).split('\n')
 }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
-import { messageOf } from '@meridian/topology'
-import { lineAfter, Refusal } from './problem.ts'
+import { decodeText, messageOf } from '@meridian/topology'
+import { Refusal } from './problem.ts'
 
 // Reads and checksums migration files for `meridian schema apply`. The checksum detects edits to a file that was already
 // applied. A `Refusal` is an error that the caller reports to the user with the file's name.
@@ -14,24 +14,15 @@ const FILE_BYTES_MAX = 16 * 1024 * 1024
  * @param encoding the encoding to assume if the file has no byte order mark
  */
 export function readText(path: string, encoding = 'utf-8'): string {
-  const bytes = bytesOf(path)
-  const mark = bytes.subarray(0, 3).toString('hex')
-  const marked = [
-    ['fffe', 'utf-16le'],
-    ['feff', 'utf-16be'],
-    ['efbbbf', 'utf-8'],
-  ].find(([start = '']) => mark.startsWith(start))
-  const label = marked?.[1] ?? encoding
-  const text = decoder(label, false).decode(bytes).replaceAll(/\r\n?/g, '\n')
-  const refuse = (character: string, what: string): Refusal =>
-    new Refusal('encoding', `${what}. Save the file as UTF-8.`, lineAfter(text.slice(0, text.indexOf(character))))
-  if (text.includes('\0')) throw refuse('\0', 'There is a NUL character, as in UTF-16 without a byte order mark')
+  const refusal = (what: string, line: number): Refusal =>
+    new Refusal('encoding', `This line ${what}. Save the file as UTF-8.`, line)
   try {
-    decoder(label, true).decode(bytes)
-  } catch {
-    throw refuse('\uFFFD', `This line is not valid ${label.toUpperCase()}`)
+    // Not `typedText`, whose repairs would change the checksums of applied files.
+    return decodeText(bytesOf(path), refusal, encoding).replaceAll(/\r\n?/g, '\n')
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error
+    throw new Refusal('encoding', `The encoding ${encoding} is not known. Save the file as UTF-8.`)
   }
-  return text
 }
 
 function bytesOf(path: string): Buffer {
@@ -42,14 +33,6 @@ function bytesOf(path: string): Buffer {
     return readFileSync(path)
   } catch (error) {
     throw new Refusal('unreadable', `The file cannot be read: ${messageOf(error)}.`)
-  }
-}
-
-function decoder(label: string, fatal: boolean): InstanceType<typeof TextDecoder> {
-  try {
-    return new TextDecoder(label, { fatal })
-  } catch {
-    throw new Refusal('encoding', `The encoding ${label} is not known. Save the file as UTF-8.`)
   }
 }
 

@@ -64,6 +64,7 @@ it.each<[Files, string]>([
   [{ 'V1__a.sql': '', 'V1__a.sql.conf': '# x\nshouldExecute=false' }, 'refused flyway-conf V1__a.sql.conf:2'],
   [{ '1_a.sql': Buffer.from('--\n-- caf\xe9', 'latin1') }, 'refused encoding 1_a.sql:2'],
   [{ '1_a.sql': Buffer.from('drop', 'utf16le') }, 'refused encoding 1_a.sql:1'],
+  [{ 'V1__a.sql': '', 'V1__a.sql.conf': 'encoding=klingon' }, 'refused encoding V1__a.sql'],
   [['1_a.sql', '2_b.sql', '4_d.sql'], 'warning gap 4_d.sql'],
   [['R__views.sql'], 'warning repeatable R__views.sql'],
   [['afterMigrate.sql'], 'warning callback afterMigrate.sql'],
