@@ -492,9 +492,6 @@ importers:
       commander:
         specifier: 'catalog:'
         version: 15.1.0
-      csv-parse:
-        specifier: 'catalog:'
-        version: 7.0.3
       openid-client:
         specifier: 'catalog:'
         version: 6.9.1

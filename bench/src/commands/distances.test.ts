@@ -41,7 +41,7 @@ describe('the distances of a benchmark', () => {
   it.each([
     ['own.csv', CSV, undefined, '3, 5, 7 regions, each with a voter, not 4'],
     ['own.csv', CSV, 'a,b,mars', 'region "mars" is not in'],
-    ['own.csv', CSV.replace('15', 'far'), 'a,b,c', 'own.csv:5:5 "far" is not a round trip'],
+    ['own.csv', CSV.replace('15', 'far'), 'a,b,c', 'own.csv:5 "far" is not a round trip'],
     ['own.yaml', YAML.replace('c: 15', 'c: far'), undefined, 'own.yaml:3:35 rttMs.b.c'],
   ])('from %s are refused if they are not valid (%#)', async (name, text, regions, message) => {
     await using own = await file(name, text)

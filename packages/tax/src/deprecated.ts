@@ -1,7 +1,5 @@
 // Names that earlier releases exported. Nothing in this repository uses them.
 import { MeridianError } from '@meridian/topology'
-import type { RttLookup } from './commit-floor.ts'
-import { readLatencyTable } from './latency-table/read-latency-table.ts'
 import { planVoters } from './plan.ts'
 import type { PlanObjective, PlanWorld, SetPlan } from './plan.ts'
 
@@ -15,20 +13,6 @@ export const MATRIX_REGIONS_MAX = 16
 export const PLAN_REGIONS_MAX = 9
 /** @deprecated With more than 50 clients, a smaller share counts. */
 export const WORST_DEMAND_MIN = 0.01
-
-/** @deprecated Use `LatencyTable`. */
-export interface UserMatrix {
-  readonly regions: readonly string[]
-  readonly rttMs: RttLookup
-}
-
-/** @deprecated Use `readLatencyTable`. */
-export function parseMatrix(text: string, file: string): UserMatrix {
-  const table = readLatencyTable(text, file)
-  const regions = table.regions.map(({ id }) => id)
-  table.check(subsets(regions, 2) as [string, string][])
-  return { regions, rttMs: table.rttMs as RttLookup }
-}
 
 /** @deprecated Use `rankVoterSets`, which need not try all sets. */
 export function bestVoterSets(world: PlanWorld, size: number, objective: PlanObjective = 'mean'): readonly SetPlan[] {

@@ -16,7 +16,9 @@ const pairsOf = <T>(items: readonly T[]): (readonly [T, T])[] =>
  */
 export async function loadLatencyTable(path: string, options: TableOptions = {}): Promise<LatencyTable> {
   const text = await textAt(path)
-  return isWanMatrix(text, path) ? tableOf(parseWanMatrix(text, path), path) : readLatencyTable(text, path, options)
+  return isWanMatrix(text, path)
+    ? tableOf(parseWanMatrix(text, path), path)
+    : await readLatencyTable(text, path, options)
 }
 
 /**
@@ -27,7 +29,7 @@ export async function loadLatencyTable(path: string, options: TableOptions = {})
 export async function loadWan(path: string, regions: readonly string[]): Promise<WanMatrix> {
   const text = await textAt(path)
   if (isWanMatrix(text, path)) return parseWanMatrix(text, path)
-  const table = readLatencyTable(text, path)
+  const table = await readLatencyTable(text, path)
   return wanMatrixOf(
     table,
     regions.map((id) => ({ region: table.find(id), id })),
@@ -71,11 +73,9 @@ async function textAt(path: string): Promise<string> {
 }
 
 function tableOf(matrix: WanMatrix, file: string): LatencyTable {
-  const nowhere = { line: 1, column: 1 }
   const label = (id: string): TableReading['measured'][number]['from'] => {
     const { displayName, provider, latitude, longitude } = matrix.region(id)
     return {
-      cell: { text: id, ...nowhere },
       names: [id, displayName, provider],
       ...(latitude === undefined || longitude === undefined
         ? {}
@@ -85,8 +85,9 @@ function tableOf(matrix: WanMatrix, file: string): LatencyTable {
   const measured = pairsOf(matrix.regionIds).map(([a, b]) => ({
     from: label(a),
     to: label(b),
-    cell: { text: String(matrix.rttMs(a, b)), ...nowhere },
+    text: String(matrix.rttMs(a, b)),
+    line: 1,
   }))
-  const reading = { measured, unit: 1, way: 'round trip', column: undefined, otherColumns: [] } as const
+  const reading = { measured, unit: 1, way: 'round trip', column: undefined } as const
   return new LatencyTable(file, [reading], false)
 }

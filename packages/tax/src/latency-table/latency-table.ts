@@ -2,26 +2,43 @@ import { counted, MeridianError } from '@meridian/topology'
 
 import { fibreFloorRttMs } from '../great-circle.ts'
 import { isRoughName } from '../places.ts'
-import type { Cell } from './cell.ts'
-import { decimalMarkOf, durationOf, isAbsent } from './duration-text.ts'
-import type { DecimalMark } from './duration-text.ts'
-import { unitIn } from './headings.ts'
+import { durationOf, hasDecimalComma, isAbsent } from './duration-text.ts'
 import { RegionNames } from './region-names.ts'
-import type { NamedRegion, TableRegion } from './region-names.ts'
-import { chooseStatistics, usualOf } from './statistics.ts'
-import type { Time } from './statistics.ts'
-import type { Measured, TableReading } from './table-reading.ts'
+import type { Label, NamedRegion, TableRegion } from './region-names.ts'
 
 /** Half of the earth's circumference takes 196 ms in fibre. A value ten times as high has a wrong unit. */
 export const TABLE_RTT_MS_MAX = 2_000
 const FAULTS_TOLD = 20
-const STATISTICS_TOLD = 8
 /** Places are known to about 150 km; this is the same distance as a round trip. */
 const PLACE_ERROR_MS = 1.5
 /** For one provider `us-west` is Oregon, for another one California. */
 const ROUGH_PLACE_ERROR_MS = 12
 /** A round trip is the same from both ends. If one value is this many times the other, one of them is wrong. */
 const UNEVEN_FACTOR = 2
+/** This many times are a series of samples, however they scatter. Fewer are one if most are close to their median. */
+const SERIES_MIN = 10
+const CLOSE_SHARE = 0.05
+const CLOSE_MS = 0.5
+
+interface Cell {
+  readonly text: string
+  readonly line: number
+}
+
+/** The time of a path, still as text. */
+export interface Measured extends Cell {
+  readonly from: Label
+  readonly to: Label
+}
+
+export interface TableReading {
+  readonly measured: readonly Measured[]
+  /** ms of the unit of a time that names none. */
+  readonly unit: number
+  readonly way: 'one way' | 'round trip' | undefined
+  /** The heading of the times, if other columns were left out. */
+  readonly column: string | undefined
+}
 
 /** The round trip of a pair, or the reason why there is none. */
 type Pair =
@@ -47,27 +64,15 @@ export class LatencyTable {
   constructor(file: string, readings: readonly TableReading[], oneWay: boolean | undefined) {
     this.file = file
     const measured = readings.flatMap((reading) => reading.measured)
-    this.#names = new RegionNames(
-      measured.flatMap(({ from, to }) => [
-        { label: from, side: 'from' as const },
-        { label: to, side: 'to' as const },
-      ]),
-    )
+    this.#names = new RegionNames(measured, file)
     this.regions = this.#names.regions
-    const mark = decimalMarkOf(measured.map(({ cell }) => cell.text))
+    const mark = measured.some(({ text }) => hasDecimalComma(text)) ? ',' : '.'
     const ways = new Map<string, Way>()
-    const statistics = chooseStatistics(measured)
-    for (const [table, reading] of readings.entries()) {
-      const isOneWay = oneWay ?? reading.way === 'one way'
-      for (const each of reading.measured) {
-        const { statistic, kind = '' } = each
-        if (statistic !== undefined && statistics.left.has(statistic)) continue
-        const unit = (statistic === undefined ? undefined : unitIn(statistic)) ?? reading.unit ?? 1
-        this.#add(ways, { ...each, kind: `${table} ${kind}` }, isOneWay, unit, mark)
-      }
-    }
+    for (const reading of readings)
+      for (const each of reading.measured)
+        this.#add(ways, each, oneWay ?? reading.way === 'one way', reading.unit, mark)
     this.#pairs = new Map([...ways].map(([key, way]) => [key, pairOf(way)]))
-    this.summary = summaryOf(readings, this.regions.length, this.#pairs, oneWay, statistics)
+    this.summary = summaryOf(readings[0], this.regions.length, this.#pairs, oneWay)
   }
 
   /** @throws MeridianError REGION_UNKNOWN, with similar names */
@@ -92,10 +97,10 @@ export class LatencyTable {
   /**
    * Checks that the table has the round trips of these pairs of ids.
    * @param missing `allowed`: refuse only invalid values
-   * @throws MeridianError CONFIG_INVALID, with one line `file:line:col what` per pair
+   * @throws MeridianError CONFIG_INVALID, with one line `file:line what` per pair
    */
   check(pairs: Iterable<readonly [string, string]>, missing: 'allowed' | 'refused' = 'refused'): void {
-    const faults = new Map<string, { readonly at: Cell; readonly what: string }>()
+    const faults = new Map<string, { readonly line: number; readonly what: string }>()
     for (const [a, b] of pairs) {
       const pair = this.#pairs.get(pairKey(a, b))
       if (a === b || faults.has(pairKey(a, b)) || (pair !== undefined && 'ms' in pair)) continue
@@ -105,12 +110,12 @@ export class LatencyTable {
       // "-10" and "timeout" stand there and say nothing.
       const said = pair === undefined || pair.at.text === '' ? '' : ` (${JSON.stringify(pair.at.text)} is none)`
       const what = `the round trip of ${from.name} and ${to.name} is missing${said}: add it, or leave one of them out`
-      const at = pair?.at ?? (from.at.line > to.at.line ? from.at : to.at)
-      faults.set(pairKey(a, b), { at, what: isMissing ? what : pair.fault })
+      const line = pair?.at.line ?? Math.max(from.line, to.line)
+      faults.set(pairKey(a, b), { line, what: isMissing ? what : pair.fault })
     }
     if (faults.size === 0) return
-    const sorted = [...faults.values()].toSorted((a, b) => a.at.line - b.at.line || a.at.column - b.at.column)
-    const lines = sorted.slice(0, FAULTS_TOLD).map(({ at, what }) => `${this.file}:${at.line}:${at.column} ${what}`)
+    const sorted = [...faults.values()].toSorted((a, b) => a.line - b.line)
+    const lines = sorted.slice(0, FAULTS_TOLD).map(({ line, what }) => `${this.file}:${line} ${what}`)
     if (sorted.length > FAULTS_TOLD) lines.push(`${this.file}: and ${sorted.length - FAULTS_TOLD} more`)
     throw new MeridianError('CONFIG_INVALID', lines.join('\n'), {
       details: { file: this.file, problems: String(sorted.length) },
@@ -123,40 +128,39 @@ export class LatencyTable {
     return region
   }
 
-  #add(
-    ways: Map<string, Way>,
-    { from, to, cell, kind = '' }: Measured,
-    oneWay: boolean,
-    unit: number,
-    mark: DecimalMark | undefined,
-  ): void {
-    const [source, target] = [this.#names.of(from), this.#names.of(to)]
+  #add(ways: Map<string, Way>, cell: Measured, oneWay: boolean, unit: number, mark: '.' | ','): void {
+    const [source, target] = [this.#names.of(cell.from), this.#names.of(cell.to)]
     // The round trip of a region to itself is a time inside the region, not a distance between regions.
     if (source === target) return
     const key = pairKey(source.id, target.id)
     const way = ways.get(key) ?? { ends: [source, target], oneWay, there: [], back: [], at: cell, fault: undefined }
     ways.set(key, way)
     if (isAbsent(cell.text)) return
-    const reading = durationOf(cell.text, mark, unit, TABLE_RTT_MS_MAX)
-    if (reading.kind === 'duration') {
-      // Zero and negative values mean "not measured", for instance in the other half of a table.
-      if (reading.ms <= 0) return
+    const ms = durationOf(cell.text, unit, mark, TABLE_RTT_MS_MAX)
+    if (typeof ms === 'string') way.fault ??= { at: cell, fault: ms }
+    // Zero and negative values mean "not measured", for instance in the other half of a table.
+    else if (ms > 0) {
       if (way.there.length + way.back.length === 0) way.at = cell
       const side = source === way.ends[0] ? way.there : way.back
-      side.push({ ms: reading.ms, cell, kind })
-      return
-    }
-    const text = JSON.stringify(cell.text)
-    way.fault ??= {
-      at: cell,
-      fault:
-        reading.kind === 'ambiguous'
-          ? `${text} may be ${reading.readings.join(' or ')}: write it without the comma, or all with a decimal point`
-          : /\d{1,2}[./-]\d{1,2}[./-]\d{2,4}|^\d{1,2}\.? \p{L}{3,}|^\p{L}{3,} \d+$/u.test(cell.text)
-            ? `${text} is a date: a spreadsheet made it from a number: format the column as text and write the number again`
-            : `${text} is not a round trip: write a number of ms, such as 70.5, or leave it empty`,
+      side.push({ ms, cell })
     }
   }
+}
+
+interface Time {
+  readonly ms: number
+  readonly cell: Cell
+}
+
+/** The median, if the times are samples of one thing. Otherwise two that contradict each other. */
+function usualOf(times: readonly Time[]): number | readonly [Time, Time] {
+  const sorted = times.toSorted((a, b) => a.ms - b.ms)
+  const [least, most] = [sorted[0], sorted.at(-1)]
+  if (least === undefined || most === undefined) throw new Error('assertion: no times')
+  const middle = (sorted.length - 1) / 2
+  const median = ((sorted[Math.floor(middle)]?.ms ?? 0) + (sorted[Math.ceil(middle)]?.ms ?? 0)) / 2
+  const close = times.filter(({ ms }) => Math.abs(ms - median) <= Math.max(CLOSE_MS, median * CLOSE_SHARE))
+  return times.length >= SERIES_MIN || close.length * 2 > times.length ? median : [least, most]
 }
 
 /** The times of one pair, by direction. */
@@ -179,8 +183,7 @@ function pairOf({ ends: [a, b], oneWay, there, back, at, fault }: Way): Pair {
   for (const usual of [there, back].filter((times) => times.length > 0).map(usualOf)) {
     if (typeof usual !== 'number') {
       const told = usual.map(({ cell }) => `${cell.text} in line ${cell.line}`).join(', ')
-      const advice = 'keep one, or say which is the "median" in a column "statistic"'
-      return { at: usual[1].cell, fault: `${a.name} and ${b.name} have several times (${told}): ${advice}` }
+      return { at: usual[1].cell, fault: `${a.name} and ${b.name} have several times (${told}): keep one` }
     }
     sides.push(usual)
   }
@@ -216,28 +219,21 @@ const round = (ms: number): string => String(Number(ms.toPrecision(4)))
 const pairKey = (a: string, b: string): string => (a < b ? `${a} ${b}` : `${b} ${a}`)
 
 function summaryOf(
-  readings: readonly TableReading[],
+  reading: TableReading | undefined,
   regions: number,
   pairs: ReadonlyMap<string, Pair>,
   oneWay: boolean | undefined,
-  statistics: ReturnType<typeof chooseStatistics>,
 ): string {
-  const [reading] = readings
   const known = [...pairs.values()].filter((pair) => 'ms' in pair)
   const uneven = known.filter(({ isUneven }) => isUneven).length
   const repeated = known.filter(({ isRepeated }) => isRepeated).length
-  const left = [...statistics.left].slice(0, STATISTICS_TOLD).join(', ')
-  const columns = readings.flatMap(({ column, otherColumns }) =>
-    column !== undefined && otherColumns.length > 0 ? [{ column, otherColumns }] : [],
-  )
-  const [taken] = columns
   const unit =
     new Map([
       [1, 'ms'],
       [1000, 's'],
       [1e-3, 'µs'],
       [1e-6, 'ns'],
-    ]).get(unitIn(statistics.taken[0] ?? '') ?? reading?.unit ?? 1) ?? 'ms'
+    ]).get(reading?.unit ?? 1) ?? 'ms'
   const way =
     (oneWay ?? reading?.way === 'one way')
       ? 'one-way delays, doubled'
@@ -246,8 +242,7 @@ function summaryOf(
         : 'read as round trips (use --one-way if they are one-way delays)'
   return [
     `${regions} regions, ${counted(known.length, 'pair')}`,
-    ...(taken === undefined ? [] : [`column ${JSON.stringify(taken.column)}, not ${taken.otherColumns.join(', ')}`]),
-    ...(left === '' ? [] : [`the values of ${JSON.stringify(statistics.taken.join(', '))}, not ${left}`]),
+    ...(reading?.column === undefined ? [] : [`column ${JSON.stringify(reading.column)}`]),
     `${way}, in ${unit}`,
     ...(repeated === 0 ? [] : [`in ${counted(repeated, 'pair')} the median of several samples is used`]),
     ...(uneven === 0

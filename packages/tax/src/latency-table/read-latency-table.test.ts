@@ -2,12 +2,11 @@ import { MeridianError } from '@meridian/topology'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 
-import { widthOf } from './cell.ts'
 import { readLatencyTable } from './read-latency-table.ts'
 
 /** Round trips as in the table, by names that a user would type. */
-function pairsOf(text: string, names: readonly string[], file = 't.csv'): (number | undefined)[] {
-  const table = readLatencyTable(text, file)
+async function pairsOf(text: string, names: readonly string[], file = 't.csv'): Promise<(number | undefined)[]> {
+  const table = await readLatencyTable(text, file)
   const ids = names.map((name) => table.find(name).id)
   return ids.flatMap((a, index) =>
     ids.slice(index + 1).map((b) => {
@@ -17,9 +16,9 @@ function pairsOf(text: string, names: readonly string[], file = 't.csv'): (numbe
   )
 }
 
-const refusal = (run: () => unknown): string => {
+const refusal = async (run: () => unknown): Promise<string> => {
   try {
-    run()
+    await run()
   } catch (error) {
     if (error instanceof MeridianError) return `${error.code} ${error.message}`
     throw error
@@ -28,9 +27,9 @@ const refusal = (run: () => unknown): string => {
 }
 
 /** Checks every pair, as for a user who needs all regions. */
-const faultsOf = (text: string, file = 't.csv'): string =>
-  refusal(() => {
-    const table = readLatencyTable(text, file)
+const faultsOf = (text: string, file = 't.csv'): Promise<string> =>
+  refusal(async () => {
+    const table = await readLatencyTable(text, file)
     const ids = table.regions.map(({ id }) => id)
     table.check(ids.flatMap((a) => ids.map((b) => [a, b] as const)))
   })
@@ -78,10 +77,6 @@ describe('the same three round trips in many formats', () => {
       'src,dst,rtt_us\nus-east,eu-west,70500\nus-east,ap-southeast,235800\neu-west,ap-southeast,186600',
     ],
     [
-      'microseconds, grouped',
-      'src;dst;RTT [µs]\nus-east;eu-west;70 500\nus-east;ap-southeast;235 800,0\neu-west;ap-southeast;186 600',
-    ],
-    [
       'a table with its diagonal',
       'From\\To,us-east-1,eu-west-1,ap-southeast-1\nus-east-1,5.82,70,235\neu-west-1,71,3.41,186\nap-southeast-1,236.6,187.2,2.87',
       AWS,
@@ -94,18 +89,8 @@ describe('the same three round trips in many formats', () => {
       'ms;us-east;eu-west;ap-southeast\nus-east;—\neu-west;70,5;—\nap-southeast;235,8;186,6;n/a',
     ],
     [
-      'names in the rows and ids beside them',
-      'Region,Code,us-east-1,eu-west-1,ap-southeast-1\nN. Virginia,us-east-1,,70.5,235.8\nIreland,eu-west-1,70.5,,186.6\nSingapore,ap-southeast-1,235.8,186.6,',
-      AWS,
-    ],
-    [
       'names in the rows that hold the ids of the columns',
       'To,us-east-1,eu-west-1,ap-southeast-1\nUS East (N. Virginia) us-east-1,4,70.5,235.8\nEurope (Ireland) eu-west-1,70.5,4,186.6\nAsia Pacific (Singapore) ap-southeast-1,235.8,186.6,4',
-      AWS,
-    ],
-    [
-      'names in the rows, ids in the columns',
-      ',us_east_1,eu_west_1,ap_southeast_1\nUS East (N. Virginia),,70.5,235.8\nEurope (Ireland),70.5,,186.6\nAsia Pacific (Singapore),235.8,186.6,',
       AWS,
     ],
     [
@@ -121,20 +106,8 @@ describe('the same three round trips in many formats', () => {
       '    a    |      b       |  avg  \n---------+--------------+-------\n us-east | eu-west      |  70.5\n us-east | ap-southeast | 235.8\n eu-west | ap-southeast | 186.6\n(3 rows)\n',
     ],
     [
-      'columns of a terminal',
-      'SOURCE   TARGET        RTT\nus-east  eu-west       70.5ms\nus-east  ap-southeast  235.8ms\neu-west  ap-southeast  186.6ms\n',
-    ],
-    [
-      'single spaces and decimal commas',
-      'us-east eu-west 70,5\nus-east ap-southeast 235,8\neu-west ap-southeast 186,6\n',
-    ],
-    [
       'a column of remarks',
       ',us-east,eu-west,ap-southeast,Remarks\nus-east,,70.5,235.8,checked\neu-west,,,186.6,checked\n',
-    ],
-    [
-      'a fence, a comment and wide digits',
-      '```csv\n// June\nus-east,eu-west,７０．５\nus-east,ap-southeast,235.8\neu-west,ap-southeast,186.6\n```',
     ],
     [
       'a saved page',
@@ -142,49 +115,19 @@ describe('the same three round trips in many formats', () => {
       AWS,
     ],
     [
-      'continents, and headings behind a #',
-      '#Continent;Region;us-east;eu-west;ap-southeast\nAmerica;us-east;0;70,5;235,8\nEurope;eu-west;0;0;186,6\nEurope;ap-southeast;0;0;0\n',
-    ],
-    ['arrows', 'pair,ms\nus-east -> eu-west,70.5\nus-east -> ap-southeast,235.8\neu-west -> ap-southeast,186.6\n'],
-    [
       'names in names',
       '{"us-east":{"eu-west":70.5,"ap-southeast":235.8},"eu-west":{"ap-southeast":186.6}}',
       OURS,
       't.json',
     ],
     [
-      'names in names, wrapped',
-      '{\n  "metadata": {"created": "2026-01-01", "unit": "microseconds"},\n  "data": {\n    "us-east": {"us-east": 900, "eu-west": 70500, "ap-southeast": 235800},\n    "eu-west": {"us-east": null, "ap-southeast": 186600}\n  }\n}',
-    ],
-    [
-      'names in names, in one more',
-      '{"data":{"us-east":{"eu-west":70.5,"ap-southeast":235.8},"eu-west":{"ap-southeast":186.6}}}',
-    ],
-    [
-      'regions that know their distances',
-      '{"regions":{"us-east":{"name":"US","rtt_us":{"us-east":9,"eu-west":70500,"ap-southeast":235800}},"eu-west":{"name":"EU","rtt_us":{"us-east":70500,"ap-southeast":186600}}}}',
-    ],
-    [
-      'figures in names in names',
-      '{"us-east":{"eu-west":{"min":70,"avg":70.5},"ap-southeast":{"min":230,"avg":235.8}},"eu-west":{"ap-southeast":{"min":180,"avg":186.6}}}',
-    ],
-    [
       'records',
       '[{"from":"us-east","to":"eu-west","p50":70.5,"p99":90},{"from":"us-east","to":"ap-southeast","p50":235.8,"p99":300},\n{"from":"eu-west","to":"ap-southeast","p50":186.6,"p99":200}]',
-    ],
-    [
-      'records in records',
-      '[{"region":"us-east","averages":[{"regionTo":"eu-west","average":70.5},{"regionTo":"ap-southeast","average":235.8}]},{"region":"eu-west","averages":[{"regionTo":"ap-southeast","average":186.6}]}]',
-    ],
-    [
-      'a record per line',
-      '{"src":"us-east","dst":"eu-west","rtt_ms":70.5}\n\n{"src":"us-east","dst":"ap-southeast","rtt_ms":235.8}\n{"src":"eu-west","dst":"ap-southeast","rtt_ms":186.6}\n',
     ],
     [
       'names and lists',
       '{"regions":["us-east","eu-west","ap-southeast"],"rtt":[[0,70.5,235.8],[70.5,0,186.6],[235.8,186.6,0]]}',
     ],
-    ['pairs as keys', '{"us-east->eu-west": 70.5, "us-east->ap-southeast": 235.8, "eu-west->ap-southeast": 186.6}'],
     ['YAML', 'us-east:\n  eu-west: 70.5\n  ap-southeast: 235.8\neu-west:\n  ap-southeast: 186.6\n', OURS, 't.yaml'],
     [
       'ping on Linux, macOS and Windows',
@@ -220,10 +163,6 @@ Approximate round trip times in milli-seconds:
 {"start":{"connecting_to":{"host":"ap-southeast"}},"end":{"streams":[{"sender":{"mean_rtt":186600}}]}}`,
     ],
     [
-      'a data frame',
-      '              us-east  eu-west  ap-southeast\nus-east             0     70.5         235.8\neu-west          70.5        0         186.6\nap-southeast    235.8    186.6             0\n',
-    ],
-    [
       'addresses beside the regions',
       'Source,SourceRegion,Target,TargetRegion,Avg(ms),Loss(%)\n10.0.0.1,us-east,3.80.156.106,eu-west,70.5,0\n10.0.0.1,us-east,3.80.156.107,ap-southeast,235.8,0\n10.0.0.2,eu-west,3.80.156.107,ap-southeast,186.6,0\n',
     ],
@@ -232,18 +171,6 @@ Approximate round trip times in milli-seconds:
       '# one-way delays\n- {a: us-east, b: eu-west, ms: 35.25}\n- {a: us-east, b: ap-southeast, ms: 117.9}\n- {a: eu-west, b: ap-southeast, ms: 93.3}\n',
       OURS,
       't.yaml',
-    ],
-    [
-      'aligned columns with an empty diagonal',
-      '              us-east  eu-west  ap-southeast\nus-east                70.5     235.8\neu-west       70.5              186.6\nap-southeast  235.8    186.6\n',
-    ],
-    [
-      'the upper half, aligned to the right below a title',
-      'Round trips\n\nregion   us-east  eu-west  ap-southeast\nus-east              70.5         235.8\neu-west                           186.6\n',
-    ],
-    [
-      'aligned rows with empty cells',
-      'from     to            min  avg\nus-east  eu-west       70   70.5\n         ap-southeast       235.8\neu-west  ap-southeast  180  186.6\n',
     ],
     [
       'the lower half with its diagonal',
@@ -256,24 +183,6 @@ Approximate round trip times in milli-seconds:
     ['a row for each percentile', byStatistic('from,to,percentile,rtt_ms', 'p99', 'p50')],
     ['percentiles as numbers', byStatistic('from,to,percentile,rtt_ms', '99.9', '50')],
     ['quantiles', byStatistic('src,dst,quantile,value', '0.99', '0.5')],
-    ['a row for each figure, without headings', byStatistic('', 'max', 'avg')],
-    ['rows of loss between those of times', byStatistic('from,to,metric,value', 'loss', 'rtt')],
-    [
-      'percentiles beside the names',
-      'region,stat,us-east,eu-west,ap-southeast\nus-east,p99,,99,400\nus-east,p50,,70.5,235.8\neu-west,p99,99,,300\neu-west,p50,70.5,,186.6',
-    ],
-    [
-      'a table for each percentile',
-      '{"p99":{"us-east":{"eu-west":99}},"p50":{"us-east":{"eu-west":70.5,"ap-southeast":235.8},"eu-west":{"ap-southeast":186.6}}}',
-    ],
-    [
-      'lists for each percentile',
-      '{"regions":["us-east","eu-west","ap-southeast"],"p99":[[0,99,400],[99,0,300],[400,300,0]],"p50":[[0,70.5,235.8],[70.5,0,186.6],[235.8,186.6,0]]}',
-    ],
-    [
-      'regions that know their percentiles',
-      '{"us-east":{"p99":{"eu-west":99},"p50":{"eu-west":70.5,"ap-southeast":235.8}},"eu-west":{"p50":{"us-east":70.5,"ap-southeast":186.6}}}',
-    ],
     [
       'samples with an outlier',
       'run,from,to,ms\n1,us-east,eu-west,70\n2,us-east,eu-west,900\n3,us-east,eu-west,70.5\n1,us-east,ap-southeast,235.8\n1,eu-west,ap-southeast,186.6',
@@ -282,92 +191,99 @@ Approximate round trip times in milli-seconds:
       'delays of one way',
       'from,to,one-way delay (ms)\nus-east,eu-west,35.25\nus-east,ap-southeast,117\nap-southeast,us-east,118.8\neu-west,ap-southeast,93.3',
     ],
-  ])('%s', (_, text, names = OURS, file = 't.csv') => {
-    expect(pairsOf(text, names, file)).toEqual([70.5, 235.8, 186.6])
+  ])('%s', async (_, text, names = OURS, file = 't.csv') => {
+    expect(await pairsOf(text, names, file)).toEqual([70.5, 235.8, 186.6])
   })
 })
 
 describe('refused, with the place of the fault and the correction', () => {
   test.each([
-    ['nothing', ' \n', 't.csv:1:1 empty: write rows such as "us-east,eu-west,70.5"'],
-    ['words alone', 'hello world\nthis is it\n', 't.csv:1:1 no row has a name and a time'],
-    ['a page', '<!DOCTYPE html><p>loading', 't.csv:1:1 a web page without a table in it'],
-    ['a quotation mark', 'a,b,1\na,"c,2\nb,c,3\n', 't.csv:2:3 a quotation mark opens here'],
-    ['broken JSON', '{"a": {"b": 1,\n "c" 2}}', 't.csv:2:'],
-    ['one end', 'region,latency\nus-east,70\neu-west,80\n', 't.csv:2:1 each row names only one region'],
+    ['nothing', ' \n', 't.csv:1 there is no table: write rows such as "us-east,eu-west,70.5"'],
+    ['words alone', 'hello world\nthis is it\n', 't.csv:1 no row has a name and a plain number'],
+    ['a page', '<!DOCTYPE html><p>loading', 't.csv:1 there is no table'],
+    ['a quotation mark', 'a,b,1\na,"c,2\nb,c,3\n', 't.csv:2 a quotation mark is not closed'],
+    ['broken JSON', '{"a": {"b": 1,\n "c" 2}}', 't.csv:2 '],
+    ['one end', 'region,latency\nus-east,70\neu-west,80\n', 't.csv:1 each row names only one region'],
     [
       'ping without its place',
       '--- b ping statistics ---\nrtt min/avg/max/mdev = 1/2/3/0 ms',
-      't.csv:1:5 the output of ping does not name the source region',
+      't.csv:2 this run does not name its source region',
     ],
-    ['no heading', 'us-east,0,70.5\neu-west,70.5,0\n', 't.csv:1:1 the columns have no names'],
-    ['a row too long', ',a,b\na,0,1,9\nb,1,0', 't.csv:2:7 this row has 4 cells, but the heading has 3'],
-    ['rows without their diagonal', ',a,b,c\na,1,2\nb,1,3\nc,2,3', 't.csv:2:3 the row of a has 2 times for 3 columns'],
-    ['the same without a corner', 'a b c\na 1 2\nb 1 3\nc 2 3', 't.csv:2:3 the row of a has 2 times for 3 columns'],
-    ['the same from a spreadsheet', ',a,b,c\na,1,2,\nb,3,,\nc,,,', 't.csv:2:3 the row of a has 2 times for 3 columns'],
-    ['the upper half, not aligned', 'x a b c\na 0 1 2\nb 0 3\nc 0', 't.csv:3:3 the row of b has 2 times for 3 columns'],
-    ['a decimal comma between commas', 'from,to,ms\na,b,70,5', 't.csv:2:8 this row has 4 cells, but the heading has 3'],
+    ['no heading', 'us-east,0,70.5\neu-west,70.5,0\n', 't.csv:1 the columns have no names'],
+    ['columns of spaces', 'from to ms\na b 1', 't.csv:1 no row has a name and a plain number in separate cells'],
+    ['a table inside other data', '{"data":{"a":{"b":70}}}', 't.csv:1 this is no table of round trips'],
+    ['names in the last column', 'a,b,region\n0,1,a\n1,0,b', 't.csv:2 a row of a matrix must begin with its region'],
+    ['a short rule in Markdown', 'a|b|ms\n-|-\nc|d|1', 't.csv:2 this rule needs a header with as many cells'],
+    ['no corner', 'a,b,c\na\nb,1\nc,2,3', 't.csv:1 the header has no cell above the names'],
+    ['two tails', 'from,to,stat,ms\na,b,p90,70\na,b,p99,71', 't.csv:1 the column "stat" has no "median"'],
+    ['a row too long', ',a,b\na,0,1,9\nb,1,0', 't.csv:2 this row has 4 cells, but the header has 3'],
     [
-      'a time too few',
-      'from,to,min,avg,max\na,b,1,2,3\na,c,5,9',
-      't.csv:3:7 this row has 4 cells, but the heading has 5',
+      'rows without their diagonal',
+      ',a,b,c\na,1,2\nb,1,3\nc,2,3',
+      't.csv:2 this row has 3 cells, but the header has 4',
     ],
-    ['two columns of times', 'from,to,old rtt,new rtt\na,b,1,2', 't.csv:1:9 "old rtt" and "new rtt" are both times'],
-    ['a column left empty', 'from,to,ms\n,b,1\n,c,2\n', 't.csv:1:1 no row names both ends'],
     [
-      'two columns of numbers',
-      'from,to,x,y\na,b,1,2\n',
-      't.csv:1:9 "x" and "y" are numbers: name the column of round trips',
+      'the same from a spreadsheet',
+      ',a,b,c\na,1,2,\nb,3,,\nc,,,',
+      't.csv:2 this row has 3 cells, but the header has 4',
     ],
-  ])('%s', (_, text, expected) => {
-    expect(refusal(() => readLatencyTable(text, 't.csv'))).toContain(`CONFIG_INVALID ${expected}`)
+    ['a decimal comma between commas', 'from,to,ms\na,b,70,5', 't.csv:2 this row has 4 cells, but the header has 3'],
+    ['a time too few', 'from,to,min,avg,max\na,b,1,2,3\na,c,5,9', 't.csv:3 this row has 4 cells, but the header has 5'],
+    [
+      'two columns of times',
+      'from,to,old rtt,new rtt\na,b,1,2',
+      't.csv:1 "old rtt" and "new rtt" could both be the time',
+    ],
+    ['a column left empty', 'from,to,ms\n,b,1\n,c,2\n', 't.csv:2 this row does not name its source region'],
+    ['two columns of numbers', 'from,to,x,y\na,b,1,2\n', 't.csv:1 no column of numbers is named "ms"'],
+  ])('%s', async (_, text, expected) => {
+    expect(await refusal(() => readLatencyTable(text, 't.csv'))).toContain(`CONFIG_INVALID ${expected}`)
   })
 
   test.each([
-    ['a word', 'a,b,fast\na,c,1\nb,c,2', 't.csv:1:5 "fast" is not a round trip: write a number of ms'],
-    ['a date', 'a;b;12. Mai\na;c;1\nb;c;2', 't.csv:1:5 "12. Mai" is a date: a spreadsheet made it'],
-    ['two times', 'a,b,70\na,b,140', 't.csv:2:5 a and b have several times (70 in line 1, 140 in line 2): keep one'],
-    ['times of two providers', 'from,to,via,ms\na,b,x,70\na,b,y,71', 'a and b have several times (70 in line 2, 71 in'],
-    ['two tails', 'from,to,stat,ms\na,b,p90,70\na,b,p99,71', 'a and b have several times'],
-    ['a row twice', ',a,b\na,,70\nb,70,\na,,72', 'a and b have several times (70 in line 2, 72 in line 4)'],
-    ['two tables', '{"x":{"a":{"b":70}},"y":{"a":{"b":72}}}', 'a and b have several times'],
+    ['a word', 'a,b,fast\na,c,1\nb,c,2', 't.csv:1 "fast" is not a round trip: write a number of ms'],
+    ['a date', 'a;b;12. Mai\na;c;1\nb;c;2', 't.csv:1 "12. Mai" is not a round trip'],
+    ['two times', 'a,b,70\na,b,140', 't.csv:2 a and b have several times (70 in line 1, 140 in line 2): keep one'],
     ['only a tail', 'from,to,stat,ms\na,b,p50,1\na,c,p50,1\nb,c,p99,9', 'the round trip of b and c is missing'],
-    ['zero', 'a,b,0\na,c,1\nb,c,2', 't.csv:1:5 the round trip of a and b is missing'],
+    ['a point among decimal commas', 'from;to;us\na;b;70.500\na;c;900,5', 't.csv:2 "70.500" may be 70500 or 70.5'],
+    ['a word in Markdown', 'x\n\na|b|ms\n-|-|-\nc|d|1\nc|e|fast', 't.csv:6 "fast"'],
+    ['a word in HTML', '<table>\n<tr><td>c<td>d<td>1\n<tr><td>c<td>e<td>fast</table>', 't.csv:3 "fast"'],
+    ['zero', 'a,b,0\na,c,1\nb,c,2', 't.csv:1 the round trip of a and b is missing'],
     ['a number below zero', 'a,b,-10\na,c,1\nb,c,2', 'the round trip of a and b is missing ("-10" is none): add it'],
-    ['a group or a fraction', 'a,b,"1,234"\na,c,20\nb,c,30', 't.csv:1:5 "1,234" may be 1234 or 1.234'],
+    ['a group or a fraction', 'a,b,"1,234"\na,c,20\nb,c,30', 't.csv:1 "1,234" may be 1234 or 1.234'],
     [
       'a missing pair',
       'a,b,1\nb,c,1',
-      't.csv:2:3 the round trip of a and c is missing: add it, or leave one of them out',
+      't.csv:2 the round trip of a and c is missing: add it, or leave one of them out',
     ],
-    ['an empty cell', ',a,b,c\na,,1,2\nb,,,n/a', 't.csv:3:5 the round trip of b and c is missing'],
+    ['an empty cell', ',a,b,c\na,,1,2\nb,,,n/a', 't.csv:3 the round trip of b and c is missing'],
     [
       'seconds',
       'us-east,eu-west,0.0705',
-      't.csv:1:17 0.0705 ms between us-east and eu-west is faster than light in fibre: the minimum is 41.49 ms for the round trip: if these are seconds, name the column "s", or write 70.5',
+      't.csv:1 0.0705 ms between us-east and eu-west is faster than light in fibre: the minimum is 41.49 ms for the round trip: if these are seconds, name the column "s", or write 70.5',
     ],
     ['delays of one way', 'Tokyo,London,85', 'if these are one-way delays, add --one-way, or write 170'],
     [
       'microseconds',
       'a,b,70500',
-      't.csv:1:5 70500 ms between a and b is longer than any path on earth takes: if these are microseconds, name the column "us", or write 70.5',
+      't.csv:1 70500 ms between a and b is longer than any path on earth takes: if these are microseconds, name the column "us", or write 70.5',
     ],
-  ])('%s, for a requested pair', (_, text, expected) => {
-    expect(faultsOf(text)).toContain(expected)
+  ])('%s, for a requested pair', async (_, text, expected) => {
+    expect(await faultsOf(text)).toContain(expected)
   })
 
-  test('faults of pairs that are not needed are not reported', () => {
-    const table = readLatencyTable('a,b,1\nb,c,fast\nb,d,\n', 't.csv')
-    expect(refusal(() => table.check([['a', 'b']]))).toBe('nothing was refused')
+  test('faults of pairs that are not needed are not reported', async () => {
+    const table = await readLatencyTable('a,b,1\nb,c,fast\nb,d,\n', 't.csv')
+    expect(await refusal(() => table.check([['a', 'b']]))).toBe('nothing was refused')
     expect(table.rttMs('b', 'c')).toBeUndefined()
-    expect(refusal(() => table.find('mars'))).toBe(
+    expect(await refusal(() => table.find('mars'))).toBe(
       'REGION_UNKNOWN region "mars" is not in t.csv, which has "a", "b", "c", "d"',
     )
   })
 })
 
-describe('names', () => {
-  const table = readLatencyTable(
+describe('names', async () => {
+  const table = await readLatencyTable(
     'Source,East US,East US 2,us-east-1,us-east1,"Washington, D.C.",São Paulo\nEast US,,6,2,9,3,118\n',
     't.csv',
   )
@@ -383,8 +299,8 @@ describe('names', () => {
     expect(table.find(asked).name).toBe(name)
   })
 
-  test('an ambiguous name is refused with the choices', () => {
-    expect(refusal(() => table.find('us-e'))).toBe(
+  test('an ambiguous name is refused with the choices', async () => {
+    expect(await refusal(() => table.find('us-e'))).toBe(
       'REGION_UNKNOWN "us-e" matches "us-east-1" or "us-east1" in t.csv: write one of them',
     )
   })
@@ -401,52 +317,49 @@ describe('names', () => {
   })
 })
 
-test('a table of any length has a width', () => {
-  expect(widthOf(Array.from({ length: 300_000 }, () => []))).toBe(0)
-})
+const many = (count: number): string[] => Array.from({ length: count }, (_, at) => `r${at}`)
 
-test('thousands of regions are refused at once', () => {
-  const rows = Array.from({ length: 9000 }, (_, at) => `a${at % 3000},b${at % 2999},10\n`)
-  expect(refusal(() => readLatencyTable(rows.join(''), 't.csv'))).toBe(
-    'CONFIG_INVALID t.csv:1:1 3000 regions are too many: leave at most 1000 in the table',
-  )
-})
-
+// What follows the header would be refused for another reason, so the reading must end there.
 test.each<[string, () => string, string]>([
-  ['empty cells', () => ','.repeat(3_000_000), 'more than 2000 columns'],
-  ['empty lines', () => `${'\n'.repeat(3_000_000)}x`, 'more than 250000 lines'],
+  ['regions in CSV', () => `,${many(1001).join()}\n"`, 't.csv:1 too many columns: leave at most 1000 regions'],
+  ['regions in Markdown', () => `x|${many(1001).join('|')}\n${'-|'.repeat(1002)}`, 't.csv:1 too many columns'],
+  ['regions in HTML', () => `<table><tr><th><th>${many(1001).join('<th>')}`, 't.csv:1 too many columns'],
+  ['regions in rows', () => many(1000).join(',a,1\n') + ',a,1', 't.csv:1000 too many regions: leave at most 1000'],
+  ['names', () => many(9000).join(',a,1\n'), 't.csv:2000 too many regions'],
+  ['lines', () => `${'\n'.repeat(3_000_000)}x`, 'more than 250000 lines'],
   ['cells', () => `${'1,'.repeat(999)}\n`.repeat(1200), 'more than 1100000 cells'],
-  [
-    'records with keys of their own',
-    () => JSON.stringify(Array.from({ length: 2000 }, (_, at) => ({ [`k${at}`]: 1 }))),
-    'more than 1100000 cells',
-  ],
-  ['characters in a line', () => 'x'.repeat(200_001), 'a line of more than 200000 characters'],
-  ['dashes', () => `|${'-'.repeat(100_000)}x`, 'no row has a name and a time'],
-  ['tables that are not closed', () => '<table><td>'.repeat(50_000), 'more than 1000 tables'],
-])('a file with too many %s is refused', (_, text, expected) => {
-  expect(refusal(() => readLatencyTable(text(), 't.csv'))).toContain(expected)
+  ['keys', () => JSON.stringify(many(2000).map((key) => ({ [key]: 1 }))), 'too many columns'],
+  ['empty cells', () => ','.repeat(3_000_000), 'a line of more than 200000 characters'],
+  ['dashes', () => `|${'-'.repeat(100_000)}x`, 'no row has a name'],
+  ['tables that are not closed', () => '<table><td>'.repeat(50_000), 'there is no table'],
+])('a file with too many %s is refused', async (_, text, expected) => {
+  expect(await refusal(() => readLatencyTable(text(), 't.csv'))).toContain(expected)
 })
 
-test('the summary says how the table was read', () => {
-  const summary = (text: string, oneWay?: boolean): string =>
-    readLatencyTable(text, 't.csv', oneWay === undefined ? {} : { oneWay }).summary
-  expect(summary('a,b,10\nb,a,90\na,c,20\nc,a,21')).toBe(
+test('a matrix may have 1,000 regions', async () => {
+  const table = await readLatencyTable(`,${many(1000).join()}\nr0,0${',1'.repeat(999)}`, 't.csv')
+  expect(table.regions).toHaveLength(1000)
+})
+
+test('the summary says how the table was read', async () => {
+  const summary = async (text: string, oneWay?: boolean): Promise<string> =>
+    (await readLatencyTable(text, 't.csv', oneWay === undefined ? {} : { oneWay })).summary
+  expect(await summary('a,b,10\nb,a,90\na,c,20\nc,a,21')).toBe(
     '3 regions, 2 pairs; read as round trips (use --one-way if they are one-way delays), in ms; ' +
       'in 1 pair one direction takes more than twice as long as the other: the mean is used, check them',
   )
-  expect(summary('from,to,min,avg,max,loss %\na,b,1,2,3,0')).toBe(
-    '2 regions, 1 pair; column "avg", not min, max; read as round trips (use --one-way if they are one-way delays), in ms',
+  expect(await summary('from,to,min,avg,max,loss %\na,b,1,2,3,0')).toBe(
+    '2 regions, 1 pair; column "avg"; read as round trips (use --one-way if they are one-way delays), in ms',
   )
-  expect(summary('from,to,stat,rtt\na,b,p50,10\na,b,p99,30')).toBe(
-    '2 regions, 1 pair; the values of "p50", not p99; round trips, in ms',
+  expect(await summary('from,to,stat,rtt\na,b,p50,10\na,b,p99,30')).toBe(
+    '2 regions, 1 pair; column "rtt"; round trips, in ms',
   )
-  expect(summary('from,to,rtt\na,b,10\na,b,10.2')).toContain('in 1 pair the median of several samples is used')
-  expect(summary('from,to,rtt_us\na,b,1000')).toBe('2 regions, 1 pair; round trips, in µs')
-  expect(summary('from,to,ms\na,b,10', true)).toBe('2 regions, 1 pair; one-way delays, doubled, in ms')
+  expect(await summary('from,to,rtt\na,b,10\na,b,10.2')).toContain('in 1 pair the median of several samples is used')
+  expect(await summary('from,to,rtt_us\na,b,1000')).toBe('2 regions, 1 pair; round trips, in µs')
+  expect(await summary('from,to,ms\na,b,10', true)).toBe('2 regions, 1 pair; one-way delays, doubled, in ms')
 })
 
-test('any text gives a table or a refusal with a place', () => {
+test('any text gives a table or a refusal with a place', async () => {
   const cell = fc.constantFrom(
     'a',
     'b',
@@ -468,11 +381,15 @@ test('any text gives a table or a refusal with a place', () => {
     '{',
     '[',
   )
-  fc.assert(
-    fc.property(fc.array(cell, { maxLength: 30 }), fc.constantFrom(',', ';', ' ', '|'), (cells, delimiter) => {
-      const refused = faultsOf(cells.join(delimiter))
-      if (refused !== 'nothing was refused') expect(refused).toMatch(/^CONFIG_INVALID t\.csv:\d+:\d+ ./)
-    }),
+  await fc.assert(
+    fc.asyncProperty(
+      fc.array(cell, { maxLength: 30 }),
+      fc.constantFrom(',', ';', ' ', '|'),
+      async (cells, delimiter) => {
+        const refused = await faultsOf(cells.join(delimiter))
+        if (refused !== 'nothing was refused') expect(refused).toMatch(/^CONFIG_INVALID t\.csv:\d+ ./)
+      },
+    ),
     { numRuns: 500 },
   )
 })

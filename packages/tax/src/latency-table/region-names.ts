@@ -3,8 +3,14 @@ import { MeridianError } from '@meridian/topology'
 import { nameParts, placeOf } from '../places.ts'
 import type { Place } from '../places.ts'
 import { bare, folded } from './cell.ts'
-import type { Cell } from './cell.ts'
-import type { Label } from './table-reading.ts'
+import { refusalAt, REGIONS_MAX } from './tables.ts'
+
+/** The names of a region in a file. The first is the one that its times use. */
+export interface Label {
+  readonly names: readonly string[]
+  /** Set if the place is known from better data than the names. */
+  readonly place?: Place
+}
 
 /** A region in a table. */
 export interface TableRegion {
@@ -15,8 +21,8 @@ export interface TableRegion {
   /** The name that people use, if the file has one. */
   readonly displayName: string
   readonly place: Place | undefined
-  /** Where the file first names the region. */
-  readonly at: Cell
+  /** The line in which the file first gives it a time. */
+  readonly line: number
 }
 
 const ID_CHARS_MAX = 28
@@ -24,8 +30,8 @@ const ID_CHARS_MAX = 28
 const NAMES_TOLD = 12
 
 interface Entry {
-  readonly names: Set<string>
   readonly label: Label
+  readonly line: number
   readonly sides: Set<'from' | 'to'>
 }
 
@@ -36,36 +42,47 @@ interface Entry {
 export class RegionNames {
   readonly regions: readonly TableRegion[]
   readonly #byName = new Map<string, TableRegion>()
+  /** By the first name of a label, as it is written. */
+  readonly #written = new Map<string, Entry>()
+  readonly #byEntry = new Map<Entry | undefined, TableRegion>()
 
-  constructor(labels: readonly { readonly label: Label; readonly side: 'from' | 'to' }[]) {
+  /** @throws MeridianError CONFIG_INVALID for too many regions */
+  constructor(paths: readonly { readonly from: Label; readonly to: Label; readonly line: number }[], file: string) {
     const entries = new Map<string, Entry>()
-    for (const { label, side } of labels) {
-      const [name = ''] = label.names
-      const entry = entries.get(folded(name)) ?? { names: new Set<string>(), label, sides: new Set<'from' | 'to'>() }
-      for (const each of label.names) entry.names.add(folded(each))
-      entry.sides.add(side)
-      entries.set(folded(name), entry)
+    const tooMany = (line: number): Error => refusalAt(file, line, `too many regions: leave at most ${REGIONS_MAX}`)
+    for (const path of paths) {
+      for (const side of ['from', 'to'] as const) {
+        const [name = ''] = path[side].names
+        let entry = this.#written.get(name)
+        if (entry === undefined) {
+          entry = entries.get(folded(name)) ?? { label: path[side], line: path.line, sides: new Set() }
+          entries.set(folded(name), entry)
+          this.#written.set(name, entry)
+          // A region has at most one name on each side.
+          if (entries.size > 2 * REGIONS_MAX) throw tooMany(path.line)
+        }
+        entry.sides.add(side)
+      }
     }
-    const joined = joinSides([...entries.values()])
     const ids = new Set<string>()
-    this.regions = joined.map((own) => {
-      const [first] = own
-      if (first === undefined) throw new Error('assertion: a region without a name')
-      const [name = ''] = first.label.names
+    this.regions = joinSides([...entries.values()]).map((own) => {
+      const [{ label, line }] = own
+      if (ids.size === REGIONS_MAX) throw tooMany(line)
+      const [name = ''] = label.names
       const id = freeId(name, ids)
       ids.add(id)
-      const place = own.map(placeOfEntry).find((each) => each !== undefined)
-      const displayName = first.label.place?.city ?? name
-      const region = { id, name, displayName, place, at: first.label.cell }
-      for (const each of own.flatMap(({ names }) => [...names]))
-        if (!this.#byName.has(each)) this.#byName.set(each, region)
+      const names = own.flatMap((entry) => entry.label.names)
+      const place = label.place ?? names.map(placeOf).find((each) => each !== undefined)
+      const region = { id, name, displayName: label.place?.city ?? name, place, line }
+      for (const entry of own) this.#byEntry.set(entry, region)
+      for (const each of names.map(folded)) if (!this.#byName.has(each)) this.#byName.set(each, region)
       return region
     })
   }
 
-  of(label: Label): TableRegion {
-    const region = this.#byName.get(folded(label.names[0] ?? ''))
-    if (region === undefined) throw new Error(`assertion: ${label.names.join(', ')} is in no table`)
+  of({ names: [name = ''] }: Label): TableRegion {
+    const region = this.#byEntry.get(this.#written.get(name))
+    if (region === undefined) throw new Error(`assertion: ${name} is in no table`)
     return region
   }
 
@@ -142,52 +159,32 @@ export interface NamedRegion {
   readonly weight: number | undefined
 }
 
-/** Groups the entries that are the same region, in the order of their first entry. */
-function joinSides(entries: readonly Entry[]): readonly (readonly Entry[])[] {
-  const rows = entries.filter(({ sides }) => !sides.has('to'))
-  const columns = entries.filter(({ sides }) => !sides.has('from'))
-  // "Asia Pacific (Tokyo)" and "Asia Pacific (Seoul)" share a part. So one name must be completely contained in the
-  // other.
-  const byName = partners(rows, columns, (row, column) => isPart(row, column) || isPart(column, row))
-  // If one side has only ids and the other only names, their places decide. Two clouds in one city stay two regions.
-  const apart = rows.length === entries.length - columns.length && rows.length === columns.length && rows.length > 1
-  const byPlace = apart
-    ? partners(
-        rows,
-        columns,
-        (row, column) => placeOfEntry(row) !== undefined && placeOfEntry(row) === placeOfEntry(column),
-      )
-    : byName
-  const joined = byPlace.size === rows.length && apart ? byPlace : byName
+/** Joins a row such as "Europe (Ireland) eu-west-1" with the column that has a part of its name, if neither fits another. */
+function joinSides(entries: readonly Entry[]): readonly (readonly [Entry, ...Entry[]])[] {
+  const only = (side: 'from' | 'to'): { entry: Entry; whole: string; parts: ReadonlySet<string> }[] =>
+    entries
+      .filter(({ sides }) => sides.size === 1 && sides.has(side))
+      .map((entry) => {
+        const [name = ''] = entry.label.names
+        return { entry, whole: bare(name), parts: new Set(nameParts(name).map(bare)) }
+      })
+  const columns = only('to')
+  // "Asia Pacific (Tokyo)" and "Asia Pacific (Seoul)" share a part. So one name must be all of a part of the other.
+  const fits = only('from').flatMap((row) =>
+    columns
+      .filter((column) => row.parts.has(column.whole) || column.parts.has(row.whole))
+      .map((column) => [row.entry, column.entry] as const),
+  )
+  const uses = Map.groupBy(fits.flat(), (entry) => entry)
+  const joined = new Map(fits.filter((pair) => pair.every((entry) => uses.get(entry)?.length === 1)))
   const second = new Set(joined.values())
   return entries
     .filter((entry) => !second.has(entry))
-    .map((entry) => [entry, joined.get(entry)].filter((each) => each !== undefined))
+    .map((entry) => {
+      const column = joined.get(entry)
+      return column === undefined ? [entry] : [entry, column]
+    })
 }
-
-/** Matches each row with its column, but only if neither matches another. */
-function partners(
-  rows: readonly Entry[],
-  columns: readonly Entry[],
-  fits: (row: Entry, column: Entry) => boolean,
-): ReadonlyMap<Entry, Entry> {
-  return new Map(
-    rows.flatMap((row) => {
-      const [column, ...others] = columns.filter((each) => fits(row, each))
-      const alone =
-        column !== undefined && others.length === 0 && rows.filter((each) => fits(each, column)).length === 1
-      return alone ? [[row, column] as const] : []
-    }),
-  )
-}
-
-const isPart = (whole: Entry, of: Entry): boolean => {
-  const parts = new Set([...of.names].flatMap(nameParts).map(bare))
-  return [...whole.names].some((name) => parts.has(bare(name)))
-}
-
-const placeOfEntry = ({ label }: Entry): Place | undefined =>
-  label.place ?? label.names.map(placeOf).find((place) => place !== undefined)
 
 function weighted(text: string): { readonly name: string; readonly weight: number | undefined } {
   const [, name = '', weight] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? []

@@ -69,9 +69,9 @@ describe('tax plan', () => {
       'Source,East US,West Europe,Southeast Asia,Mars\nEast US,,89,229,\nWest Europe,91,,171,far\nSoutheast Asia,228,174,,\n'
     const answer = await planOfTable(table, { voters: 'eastus, west-europe, Southeast Asia' })
     expect(planJson(answer)).toMatchObject({ chosen: { leader: 'West Europe' }, matrix: { leftOut: ['Mars'] } })
-    await expect(planOfTable(table)).rejects.toThrow(/rtts\.csv:3:21 "far" is not a round trip/)
+    await expect(planOfTable(table)).rejects.toThrow(/rtts\.csv:3 "far" is not a round trip/)
     await expect(planOfTable(table, { voters: 'eastus,westeurope,mars' })).rejects.toThrow(
-      /rtts\.csv:2:17 the round trip of East US and Mars is missing/,
+      /rtts\.csv:2 the round trip of East US and Mars is missing/,
     )
   })
 
@@ -92,9 +92,7 @@ describe('tax plan', () => {
 
   it('refuses round trips that are faster than light', async () => {
     const seconds = 'from,to,rtt\nus-east,eu-west,0.0705\nus-east,us-west,0.0725\neu-west,us-west,0.1273\n'
-    await expect(planOfTable(seconds)).rejects.toThrow(
-      /rtts\.csv:2:17 0\.0705 ms .* faster than light .* or write 70\.5/,
-    )
+    await expect(planOfTable(seconds)).rejects.toThrow(/rtts\.csv:2 0\.0705 ms .* faster than light .* or write 70\.5/)
     expect(planJson(await planOfTable(seconds.replace('rtt', 'rtt_s'))).chosen).toMatchObject({ quorumMs: 70.5 })
   })
 

@@ -10,7 +10,7 @@ it.each([
   ['42,eu\n7,us', '1:42>eu 2:7>us'],
   ['Tenant ID;Region\r\n\r\n 42 ; EU \r\n;\r\n', '3:42>eu'],
   ['sep=|\nMoves, as of May\nowner|to|tenant\nus|eu|42', '4:42>eu'],
-  ['country\tregion\n# a comment, with "\n#1\teu', '3:#1>eu'],
+  ['tenant\tregion\n# a comment, with "\n#1\teu', '3:#1>eu'],
   ['" a,""b",eu\no\'b;c,eu', '1: a,"b>eu 2:o\'b;c>eu'],
   ...['to_region', 'Move to', 'Destination region', 'New owner', 'targetRegion'].map((heading) => [
     `tenant,region,${heading}\n42,us-east,eu-west`,
@@ -19,7 +19,6 @@ it.each([
   ['tenant,Current region,region,plan\n42,us-east,eu-west,free', '2:42>eu-west'],
   ['Tenant name,Tenant ID,region\nAcme,42,eu', '2:42>eu'],
   ['Prepared by,Anna\ntenant,region\n42,eu', '3:42>eu'],
-  ['42,eu\n7,us\ntenant,region', '1:42>eu 2:7>us'],
   ['TO,ap\nFR,eu', '1:TO>ap 2:FR>eu'],
 ])('reads %j', (text, moves) => expect(read(text)).toBe(moves))
 
@@ -45,6 +44,8 @@ it.each([
   ['tenant,tenant_id,to\nacme,42,eu', ':1 the columns "tenant" and "tenant_id" could both be the tenant'],
   ['tenant,current region\n42,us', ':1 no column has the heading "region"'],
   ['Author,Anna\ntenant,region\nacme,eu', ':1 "Author" is above the header'],
+  ['42,eu\n7,us\ntenant,region', ':1 "42" is above the header'],
+  ['country,region\nFR,eu', ':1 no column has the heading "tenant"'],
   ['id,name,region\n1,a,eu', ':1 no column has the heading "tenant"'],
 ])('refuses %j', (text, message) => expect(() => read(text)).toThrow(message))
 

@@ -1,8 +1,7 @@
 import { readConfig } from '@meridian/deploy'
 import type { TenantOrder } from '@meridian/protocol'
+import { readCsv } from '@meridian/tax'
 import { linesOf, MeridianError, messageOf, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
-import { CsvError, parse } from 'csv-parse/sync'
-import { columnsOf, mayBeHeading, namesRegion, namesTenant } from './moves-file-columns.ts'
 import { parseTenant } from './tenant-path.ts'
 
 const BYTES_MAX = 3 * 1024 * 1024
@@ -12,11 +11,20 @@ const ROWS_MAX = 2 * TENANT_ORDERS_MAX
 const TOO_MANY = `a job takes at most ${TENANT_ORDERS_MAX} tenants: split the file here`
 /** A rule of a printed table, a title of psql's expanded format, or its count of rows in any language. */
 const DECORATION = /^(?:(?=.*[-=─═]{2})[-=+|: \u2500-\u257f]+|[-+\u2500-\u257f]+\[ RECORD \d.*|\(\d+[\p{L} ]+\))$/u
-const DELIMITERS = [',', ';', '\t', '|']
 /** Lines above the header, such as a title. */
 const TITLE_LINES_MAX = 10
 const REGION_ID = /^[a-z][a-z\d-]*$/
 const NUMBER_OR_UUID = /^(-?\d+|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})$/i
+/** Headings are compared without case, spaces and punctuation. */
+const TENANT = /^(escaped)?tenants?(id|key)?$/
+const TARGET = /^(move)?(to|target|dest|destination)(region|owner)?$|^(new|next|desired)(region|owner)$|^regionto$/
+const REGION = /^(region|owner)$/
+const PRESENT = /^(from|source|current|present|old)(region|owner)?$/
+/** As `eu-west` and `us-east-1`. */
+const USUAL_REGION = /^(af|ap|ca|eu|il|me|mx|sa|us|asia|europe)(-[a-z]+\d?(-\d)?)?$/i
+/** Usual names of a column that has tenants. Any of them could also be a tenant. */
+const USUAL_COLUMN =
+  /^((.*[_ ])?(id|uuid|slug|key|code|name)|(org|organi[sz]ation|account|customer|company|team|workspace)s?(id)?|(sub)?domain|handle|country|\?column\?)$/i
 
 export type Move = Pick<TenantOrder, 'tenant' | 'owner' | 'line' | 'from'>
 interface Row {
@@ -37,9 +45,16 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   const refuse = (line: number, what: string): never => {
     throw new MeridianError('CONFIG_INVALID', `${file}:${line} ${what}`, { details: { file } })
   }
-  if (text.includes('\0')) refuse(1, 'this is not text: save the table as CSV')
   const lines = linesOf(text)
-  const all = rowsOf(lines.join('\n'), refuse)
+  const all: Row[] = []
+  const onRow = (line: number, cells: readonly string[]): void => {
+    if (cells.slice(COLUMNS_MAX).some(Boolean))
+      refuse(line, `there are more than ${COLUMNS_MAX} columns: keep only tenant and region`)
+    if (all.push({ cells: cells.slice(0, COLUMNS_MAX), line }) > ROWS_MAX)
+      refuse(all[TENANT_ORDERS_MAX]?.line ?? line, TOO_MANY)
+  }
+  // A tenant may begin with "#", so a comment has a space after it.
+  readCsv(lines.join('\n'), { delimiters: [',', ';', '\t', '|'], comment: '# ', onRow, refuse })
   const header = headerOf(all)
   // A printed table does not quote its values, so they cannot be read back with certainty.
   const decoration = all.find(
@@ -54,12 +69,9 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   const headerText = header?.cells.join()
   const rows = all.filter(({ cells }) => cells.join() !== headerText)
   const below = rows.filter(({ line }) => line > (header?.line ?? 0)).map(({ cells }) => cells)
-  const { tenantAt, regionAt, fromAt, isEscaped } = columnsOf(headings, below, to !== undefined, (what) =>
-    refuse(header?.line ?? 1, what),
-  )
-  if (tenantAt < 0) refuse(header?.line ?? 1, 'no column has the heading "tenant"')
-  if (regionAt < 0 && to === undefined)
-    refuse(header?.line ?? 1, 'no column has the heading "region": add it, or use --to')
+  const { tenantAt, regionAt } = columnsOf(headings, below, to !== undefined, (what) => refuse(header?.line ?? 1, what))
+  const fromAt = headings.map(headingOf).indexOf('from')
+  const isEscaped = headingOf(headings[tenantAt] ?? '').startsWith('escaped')
   const tenantOf = (cell: string, line: number): string => {
     try {
       return isEscaped ? parseTenant(cell) : cell
@@ -74,14 +86,10 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
       // Sorting a file puts its header below some of its lines.
       const couldMove = tenant !== '' && (REGION_ID.test(region) || (region === '' && to !== undefined))
       if (!couldMove || isUnlike(tenant, tenants)) return []
-      if (!NUMBER_OR_UUID.test(tenant) || region === '')
-        refuse(
-          line,
-          `${quoted(tenant)} is above the header: move it below, or begin the line with "# " if it is a title`,
-        )
+      refuse(line, `${quoted(tenant)} is above the header: move it below, or begin the line with "# " if it is a title`)
     }
     const beginsList = header === undefined && line === rows[0]?.line && region === ''
-    if (beginsList && (mayBeHeading(tenant) || isUnlike(tenant, tenants.slice(1))))
+    if (beginsList && (USUAL_COLUMN.test(tenant) || isUnlike(tenant, tenants.slice(1))))
       refuse(
         line,
         `${quoted(tenant)} may be a title or a header: replace it with "tenant", or put that line above it if it is a tenant`,
@@ -109,6 +117,15 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   return moves
 }
 
+const headingOf = (cell: string): string => cell.toLowerCase().replaceAll(/[^\p{L}\p{N}]/gu, '')
+
+const matching = (cells: readonly string[], pattern: RegExp): number[] =>
+  cells.flatMap((cell, at) => (pattern.test(headingOf(cell)) ? at : []))
+
+const namesTenant = (cells: readonly string[]): boolean => matching(cells, TENANT).length > 0
+const namesRegion = (cells: readonly string[]): boolean =>
+  matching(cells, TARGET).length + matching(cells, REGION).length > 0
+
 function headerOf(rows: readonly Row[]): Row | undefined {
   const top = rows.slice(0, TITLE_LINES_MAX)
   const kinds = [
@@ -126,37 +143,34 @@ const isUnlike = (text: string, tenants: readonly string[]): boolean =>
   ((!NUMBER_OR_UUID.test(text) && tenants.every((each) => NUMBER_OR_UUID.test(each))) ||
     (/\s/.test(text) && !tenants.some((each) => /\s/.test(each))))
 
-/** Rows that are neither empty nor a comment. A tenant may begin with "#", so a comment has a space after it. */
-function rowsOf(text: string, refuse: (line: number, what: string) => never): Row[] {
-  const [, said] = /^sep=(.)\n/i.exec(text) ?? []
-  const body = said === undefined ? text : text.slice('sep=,'.length)
-  const lines = body.replace(/"[^"]*"|^# .*/gm, '').split('\n')
-  const linesWith = (mark: string): number => lines.filter((line) => line.trim().includes(mark)).length
-  const delimiter = said ?? DELIMITERS.toSorted((a, b) => linesWith(b) - linesWith(a))[0] ?? ','
-  const rows: Row[] = []
-  try {
-    parse(body, {
-      delimiter,
-      comment: '# ',
-      comment_no_infix: true,
-      relax_column_count: true,
-      relax_quotes: true,
-      skip_empty_lines: true,
-      trim: true,
-      on_record: (cells: string[], { lines: line }) => {
-        const width = cells.findLastIndex((cell) => cell !== '') + 1
-        if (width > COLUMNS_MAX) refuse(line, `there are more than ${COLUMNS_MAX} columns: keep only tenant and region`)
-        if (width > 0) rows.push({ cells: cells.slice(0, COLUMNS_MAX), line })
-        if (rows.length > ROWS_MAX) refuse(rows[TENANT_ORDERS_MAX]?.line ?? line, TOO_MANY)
-        return null
-      },
-    })
-  } catch (error) {
-    if (!(error instanceof CsvError)) throw error
-    refuse(
-      (rows.at(-1)?.line ?? 0) + 1,
-      'a quotation mark is not closed, or text follows it: write "" for the mark itself',
-    )
+/** @param hasTarget the command names the region. Then `regionAt` may be -1 */
+function columnsOf(
+  headings: readonly string[],
+  rows: readonly (readonly string[])[],
+  hasTarget: boolean,
+  refuse: (what: string) => never,
+): { readonly tenantAt: number; readonly regionAt: number } {
+  const one = ([first = -1, ...others]: readonly number[], what: string, heading: string): number => {
+    const rival = others.find((at) => rows.some((cells) => cells[at]?.toLowerCase() !== cells[first]?.toLowerCase()))
+    if (rival === undefined) return first
+    const both = [first, rival].map((at) => quoted(headings[at] ?? '')).join(' and ')
+    return refuse(`the columns ${both} could both be ${what}: give only the right one the heading "${heading}"`)
   }
-  return rows
+  const [tenants, targets, plain] = [matching(headings, TENANT), matching(headings, TARGET), matching(headings, REGION)]
+  const tenantAt = one(tenants, 'the tenant', 'tenant')
+  if (tenantAt < 0) refuse('no column has the heading "tenant"')
+  // "region" is also what an export calls the present region. Then the target is in a column beside it.
+  const known = [...tenants, ...plain, ...matching(headings, PRESENT)]
+  const regions = new Set(plain.flatMap((at) => rows.map((cells) => cells[at]).filter(Boolean)))
+  const mayBeTarget = (at: number): boolean =>
+    /region|target|dest|move/i.test(headings[at] ?? '') ||
+    rows.some((cells) => regions.has(cells[at]) || USUAL_REGION.test(cells[at] ?? ''))
+  const rivals = hasTarget || plain.length === 0 ? [] : [...headings.keys()].filter((at) => !known.includes(at))
+  const regionAt = one(
+    targets.length > 0 ? targets : [...plain, ...rivals.filter(mayBeTarget)],
+    'the region to move to',
+    'to',
+  )
+  if (regionAt < 0 && !hasTarget) refuse('no column has the heading "region": add it, or use --to')
+  return { tenantAt, regionAt }
 }
