@@ -14,6 +14,7 @@
 // - `aborting`: the proxy is rolling the transaction back, and drops responses that may be stale.
 
 import { rejectionError } from '../scan/rejection.ts'
+import type { MessageReader } from '../wire/message-reader.ts'
 import { errorOf, errorResponse, SERVER } from '../wire/messages.ts'
 import type { SessionContext } from './context.ts'
 import { countRefusal } from './count-refusal.ts'
@@ -26,6 +27,7 @@ import { isPrepared } from './missing-statements.ts'
 import { submit } from './mixed-commit.ts'
 import { mayAwaitHome } from './moving-home.ts'
 import { holdsResponsesBack, PASSING } from './phase.ts'
+import type { Phase } from './phase.ts'
 import { giveUp, permanentRefusal, repeat, REROUTES_MAX } from './replay/relocation.ts'
 import { isAftermath } from './replay/replay.ts'
 import type { Replay } from './replay/replay.ts'
@@ -40,8 +42,8 @@ const PARAMETER_BYTES_MAX = 1024 * 1024
  * @param isCovered the database is known to have still owned the tenant when the response arrived, so the response is not stale
  */
 export function takeAnswer(session: SessionContext, isCovered: boolean): boolean {
-  const { server, phase, meter } = session
-  const { reader } = server.peer
+  const { phase } = session
+  const { reader } = session.server.peer
   // If another connection has run the client's call of an advisory lock function, its result replaces this message.
   session.locks.substitute(reader)
   const guarded = session.router.guardedAnswers.take(reader)
@@ -62,69 +64,145 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
     reader.pass(undefined)
     return true
   }
-  // The proxy refuses a statement by sending a stand-in, a message that must fail. The database's error for that is replaced by
-  // the real reason.
+  // The proxy refuses a statement by sending a stand-in, a message that must fail. `ofStandIn` is the real reason.
   const ofStandIn = isError ? session.refusals.errorFor(reader) : undefined
-  // `rejectionError` does the same for a statement that was too long or too complex for the proxy to check.
-  let replacement = isError ? (ofStandIn ?? rejectionError(reader)) : translated
-  // A commit outside the home (the owner of the global tables) needs the proxy to pass its rows of those tables on. If that has
-  // failed (`mixed-commit.ts`), the client gets the real reason instead of the database's error.
-  const unsent = isError ? session.transaction.globalWrite.reasonFor(detail) : undefined
-  if (unsent !== undefined) replacement ??= errorResponse('ERROR', unsent)
-  // After a move, `currval` fails because its value stayed in the former database. `lostId` makes the error say so.
-  if (isError && session.hasMoved) replacement ??= lostId(reader, detail)
-  if (type === SERVER.parameter) {
-    const whole = reader.whole(PARAMETER_BYTES_MAX)
-    if (whole === undefined) return false
-    server.noteParameter(whole)
-  }
+  let replacement = isError ? clientError(session, reader, detail, ofStandIn) : translated
+  if (type === SERVER.parameter && !noteParameter(session, reader)) return false
   const replay = phase.name === 'replaying' ? phase.replay : undefined
   // While a replay is checking, it has sent nothing that could commit, so it can still fail safely.
   const wasChecking = replay?.isChecking === true
-  // The client must not get a response twice: neither the ParseComplete of a statement that the proxy has prepared again, nor
-  // a replayed response. `compare` compares the latter with the original, until all have come again (`hasCaughtUp`). It returns
-  // undefined for an incomplete message.
-  const clientHasIt =
-    isPrepared(session, type) || (replay?.hasCaughtUp === false ? replay.compare(reader, replacement) : false)
+  const clientHasIt = isKnownToClient(session, reader, type, replay, replacement)
   if (clientHasIt === undefined) return false
-  // The database reports a write to a global table, which every region copies, with a notice that is only for the proxy. At a
-  // commit outside the home, such notices carry the changed rows, and `submit` passes them on.
-  const globalWrite = session.transaction.globalWrite.noteResponse(reader, detail)
-  if (typeof globalWrite === 'object') submit(session, globalWrite)
-  const isGlobalWrite = globalWrite !== false
+  const isGlobalWrite = takeGlobalWrite(session, reader, detail)
   // While the proxy aborts the transaction, `passes` lets a response through only if it cannot show stale rows.
   const isForClient =
     !clientHasIt && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
   // The phase is updated first, because a refusal is acted on only in `passing`.
-  if (replay !== undefined) endReplayIfMatched(session, replay)
+  resumePassing(session, phase, type, detail)
+  let refusal: Refusal | undefined
+  if (isError) {
+    refusal = fenceRefusal(reader)
+    replacement = onError(session, refusal, replacement, isForClient)
+    // A stand-in was counted when it was sent.
+    if (ofStandIn === undefined) countError(session, reader, detail, replacement, isForClient)
+  }
+  track(session, type, detail, isForClient, isGlobalWrite || refusal?.isGlobal === true)
+  forward(session, reader, replacement, isForClient)
+  concludeAttempt(session, type, replay, wasChecking)
+  return true
+}
+
+/**
+ * Chooses the error that the client gets in place of the database's: the first of these that applies, or undefined for none. A
+ * replay compares this error with the one that the client has got before.
+ */
+function clientError(
+  session: SessionContext,
+  reader: MessageReader,
+  code: string,
+  ofStandIn: Buffer | undefined,
+): Buffer | undefined {
+  // `rejectionError` is the reason for a statement that was too long or too complex for the proxy to check.
+  const refused = ofStandIn ?? rejectionError(reader)
+  // A commit outside the home (the owner of the global tables) needs the proxy to pass its rows of those tables on, which may
+  // have failed (`mixed-commit.ts`).
+  const unsent = session.transaction.globalWrite.reasonFor(code)
+  if (refused !== undefined) return refused
+  if (unsent !== undefined) return errorResponse('ERROR', unsent)
+  // After a move, `currval` fails because its value stayed in the former database. `lostId` makes the error say so.
+  return session.hasMoved ? lostId(reader, code) : undefined
+}
+
+/** Records a ParameterStatus. Returns false until all of it has arrived. */
+function noteParameter({ server }: SessionContext, reader: MessageReader): boolean {
+  const whole = reader.whole(PARAMETER_BYTES_MAX)
+  if (whole !== undefined) server.noteParameter(whole)
+  return whole !== undefined
+}
+
+/**
+ * Whether the client would get the response twice: it is the ParseComplete of a statement that the proxy has prepared again, or
+ * a replayed response. The latter is compared with the original, until all have come again (`hasCaughtUp`).
+ *
+ * @returns undefined for an incomplete message
+ */
+function isKnownToClient(
+  session: SessionContext,
+  reader: MessageReader,
+  type: number,
+  replay: Replay | undefined,
+  replacement: Buffer | undefined,
+): boolean | undefined {
+  if (isPrepared(session, type)) return true
+  return replay?.hasCaughtUp === false ? replay.compare(reader, replacement) : false
+}
+
+/**
+ * Whether the message is the notice, only for the proxy, by which the database reports a write to a global table. At a commit
+ * outside the home, such notices carry the changed rows, and `submit` passes them on.
+ */
+function takeGlobalWrite(session: SessionContext, reader: MessageReader, detail: string): boolean {
+  const globalWrite = session.transaction.globalWrite.noteResponse(reader, detail)
+  if (typeof globalWrite === 'object') submit(session, globalWrite)
+  return globalWrite !== false
+}
+
+/** Returns to the phase `passing` if the response completes a replay, or makes one impossible. */
+function resumePassing(session: SessionContext, phase: Phase, type: number, detail: string): void {
+  if (phase.name === 'replaying') endReplayIfMatched(session, phase.replay)
   else if (phase.name === 'rerouting' && !isAftermath(type, detail)) {
     // The response is more than the aftermath of the refusal, such as ReadyForQuery or "current transaction is aborted". So a
     // statement that was pipelined behind the refused one has run. No replay is possible, and the client gets the refusal.
     session.enter(PASSING)
   }
-  const refusal = isError ? fenceRefusal(reader) : undefined
-  if (refusal !== undefined) replacement = onRefusal(session, refusal, isForClient)
-  if (isError) replacement = onViolatedKey(session, isForClient) ?? replacement
-  // Count permanent refusals for `meridian status`, with the statement that has caused them (`suspect`). A stand-in was counted
-  // when it was sent. An error without a detail is too long to be one of Meridian's.
-  if (isError && isForClient && ofStandIn === undefined && detail !== '') {
-    const whole = replacement ?? reader.peek(reader.size)
-    if (whole !== undefined) countRefusal(session, errorOf(whole), session.refusals.suspect)
-  }
-  // CREATE, ALTER or DROP FUNCTION may have made the proxy's cached catalog stale.
-  if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) session.destinations.catalog.doubt()
-  if (type === SERVER.commandComplete && (detail === 'ALTER ROLE' || detail === 'DROP ROLE'))
-    session.transaction.changesLogin = true
+}
 
-  // Each `noteResponse` below shows the response to one tracker of the session's state, and sends nothing.
+/**
+ * Starts a replay or a retry if the error calls for one.
+ *
+ * @returns the error for the client: `chosen`, unless the fence or a violated key is the cause
+ */
+function onError(
+  session: SessionContext,
+  refusal: Refusal | undefined,
+  chosen: Buffer | undefined,
+  isForClient: boolean,
+): Buffer | undefined {
+  const error = refusal === undefined ? chosen : onRefusal(session, refusal, isForClient)
+  return onViolatedKey(session, isForClient) ?? error
+}
+
+/** Counts a permanent refusal for `meridian status`, with the statement that has caused it (`suspect`). */
+function countError(
+  session: SessionContext,
+  reader: MessageReader,
+  code: string,
+  replacement: Buffer | undefined,
+  isForClient: boolean,
+): void {
+  // An error without a code is too long to be one of Meridian's.
+  if (!isForClient || code === '') return
+  const whole = replacement ?? reader.peek(reader.size)
+  if (whole !== undefined) countRefusal(session, errorOf(whole), session.refusals.suspect)
+}
+
+/** Shows the response to each tracker of the session's state. It sends nothing. */
+function track(session: SessionContext, type: number, detail: string, isForClient: boolean, isGlobal: boolean): void {
+  const { meter } = session
+  const isError = type === SERVER.error
+  if (type === SERVER.commandComplete) {
+    // CREATE, ALTER or DROP FUNCTION may have made the proxy's cached catalog stale.
+    if (detail.endsWith('FUNCTION')) session.destinations.catalog.doubt()
+    if (detail === 'ALTER ROLE' || detail === 'DROP ROLE') session.transaction.changesLogin = true
+  }
   const isHeldBack = holdsResponsesBack(session.phase)
   session.noteResponse(type)
   // An error that reaches the client also satisfies its pending cancel request.
   if (isError && isForClient && !isHeldBack) session.endCancel()
   if (isError || detail === 'ROLLBACK') session.tenancy.noteRollback()
   session.recorder.noteResponse(type, detail, isHeldBack)
-  if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
+  if (isGlobal) meter?.writesGlobalRows()
   if (isForClient && !isHeldBack) meter?.noteResponse(type, detail)
   session.exchange.received(type, detail)
   session.receipt.noteResponse(type)
@@ -133,18 +211,34 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   session.watch.noteResponse(type, detail, session.exchange.isAnswered, session.recorder.isKept)
   session.router.noteResponse(type, detail)
   session.locks.noteResponse(type, detail)
-  if (isForClient && replacement !== undefined) session.toClient.add(replacement)
-  // This consumes the original message. Without a destination, it is dropped.
-  reader.pass(isForClient && replacement === undefined ? session.toClient : undefined)
+}
 
-  // A replay that has got a different response fails (`giveUp`) once all responses that it compares are in. In the phase
-  // `refused`, `repeat` retries the statement, or releases the error.
+/** Consumes the message. The client gets it, its replacement, or nothing. */
+function forward(
+  { toClient }: SessionContext,
+  reader: MessageReader,
+  replacement: Buffer | undefined,
+  isForClient: boolean,
+): void {
+  if (isForClient && replacement !== undefined) toClient.add(replacement)
+  reader.pass(isForClient && replacement === undefined ? toClient : undefined)
+}
+
+/**
+ * Fails a replay that has got a different response (`giveUp`), once all responses that it compares are in. In the phase
+ * `refused`, `repeat` retries the statement, or releases the error.
+ */
+function concludeAttempt(
+  session: SessionContext,
+  type: number,
+  replay: Replay | undefined,
+  wasChecking: boolean,
+): void {
   if (replay !== undefined && session.phase.name === 'replaying') {
     if (session.exchange.isAnswered) replay.answered()
     if (replay.differs && !replay.isChecking) giveUp(session, replay, wasChecking)
     else endReplayIfMatched(session, replay)
   } else if (type === SERVER.ready && session.phase.name === 'refused') repeat(session)
-  return true
 }
 
 /** Ends the replay if every response that the client already has has come again unchanged. */
@@ -180,17 +274,10 @@ function onViolatedKey(session: SessionContext, isForClient: boolean): Buffer | 
  *
  * @returns the error for the client, if the refusal would come again at each retry
  */
-function onRefusal(
-  session: SessionContext,
-  { tenant, second, isGlobal, replayValue }: Refusal,
-  isForClient: boolean,
-): Buffer | undefined {
+function onRefusal(session: SessionContext, refusal: Refusal, isForClient: boolean): Buffer | undefined {
   const { upstream, recorder, destinations } = session
-  // A transaction that has written another tenant must stay at that tenant's owner. The error then names the refused row's tenant
-  // as `second`, and otherwise as `tenant`. With `tenant`, the transaction may follow the row in three cases: the row is global,
-  // the transaction has written only global rows (`replayValue`), or the client has named no tenant that would keep it here.
-  const mayChangeDatabase =
-    tenant !== undefined && (isGlobal || replayValue !== undefined || session.tenancy.current === undefined)
+  const { tenant, second, isGlobal, replayValue } = refusal
+  const mayChangeDatabase = mayFollowRow(session, refusal)
   // The replay must write those global rows with the same generated ids, so the database has encoded them in `replayValue`.
   if (replayValue !== undefined) session.transaction.globalWrite.noteReplayValue(replayValue)
   const refusedTenant = tenant ?? second
@@ -202,7 +289,7 @@ function onRefusal(
   // that the fence has closed without the proxy's knowledge. So new transactions wait until it is seen open again (`doubt`).
   if (!isOwnedElsewhere && (!mayChangeDatabase || key === upstream.key)) upstream.doubt()
   // The error has revealed the row's tenant, which may save the router a query for it.
-  if (mayChangeDatabase && !isGlobal) session.router.refused(tenant)
+  if (mayChangeDatabase && tenant !== undefined && !isGlobal) session.router.refused(tenant)
   if (!isForClient || session.phase.name !== 'passing') return undefined
   const { reader } = session.server.peer
   const error = reader.peek(reader.size)
@@ -232,3 +319,11 @@ function onRefusal(
   else session.enter({ name: 'refused' })
   return undefined
 }
+
+/**
+ * A transaction that has written another tenant must stay at that tenant's owner. The error then names the refused row's tenant
+ * as `second`, and otherwise as `tenant`. With `tenant`, the transaction may follow the row in three cases: the row is global,
+ * the transaction has written only global rows (`replayValue`), or the client has named no tenant that would keep it here.
+ */
+const mayFollowRow = ({ tenancy }: SessionContext, { tenant, isGlobal, replayValue }: Refusal): boolean =>
+  tenant !== undefined && (isGlobal || replayValue !== undefined || tenancy.current === undefined)

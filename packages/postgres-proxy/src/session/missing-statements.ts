@@ -27,12 +27,7 @@ export function prepareMissing(session: SessionContext): boolean {
   if (type === CLIENT.close || type === CLIENT.parse) forgetMissing(session, start)
   if (type !== CLIENT.bind && type !== CLIENT.describe && typeof dropped !== 'string') return true
   if (start === undefined) return false
-  const used =
-    type === CLIENT.bind
-      ? boundStatementName(start).slice(0, NAME_BYTES)
-      : type === CLIENT.describe
-        ? targetOf(start)
-        : undefined
+  const used = usedBy(type, start)
   const [name, next] = [used, dropped].filter((each) => typeof each === 'string').filter((each) => missing.has(each))
   const parse = name === undefined ? undefined : missing.get(name)
   if (name === undefined || parse === undefined) return true
@@ -64,6 +59,12 @@ export function isPrepared(session: SessionContext, type: number): boolean {
   if (name === undefined || type === SERVER.error) return false
   session.upstream.missing.delete(name)
   return true
+}
+
+/** The statement that a Bind or a Describe uses. */
+function usedBy(type: number, start: Buffer): string | undefined {
+  if (type === CLIENT.bind) return boundStatementName(start).slice(0, NAME_BYTES)
+  return type === CLIENT.describe ? targetOf(start) : undefined
 }
 
 /** The statement that a Close or a Describe names; undefined for a portal. */

@@ -48,6 +48,8 @@ for (const name of ['bind', 'close', 'describe', 'execute', 'functionCall', 'par
   NEEDS_OWNER[CLIENT[name]] = 1
 for (const name of ['copyData', 'copyDone', 'copyFail', 'flush', 'sync'] as const) NEEDS_OWNER[CLIENT[name]] = 0
 
+type Verdict = SqlError | 'waits' | 'incomplete' | undefined
+
 const RELEASE = /^release [^;]{1,200};?$/i
 
 /**
@@ -119,83 +121,124 @@ function whileBegun(session: SessionContext, begun: Recording): boolean {
  * and sending.
  */
 function whilePassing(session: SessionContext): boolean {
-  const { exchange, watch, prelude } = session
-  const { reader } = session.client
+  const { exchange, watch } = session
   // 1. Wait for the permit, and for any earlier messages that must be answered first.
   // `isFull` means that too many messages are unanswered.
   if (exchange.isFull) return session.block()
-  const meaning = watch.read(reader)
+  const meaning = watch.read(session.client.reader)
   if (meaning === 'incomplete') return false
-  if (session.transaction.permit?.maySend() === false && !isRollback(session)) {
-    // The tenant may be moving, so log in early to the databases that may become its owner.
-    session.upstream.prepare(session.ended.signal)
-    // A Flush stops the database's idle timeouts while the client's message waits.
-    if (exchange.isAnswered) session.toServer.add(FLUSH)
-    return session.block()
-  }
-  if (NEEDS_OWNER[reader.type] === 1 && !mayFollow(session)) return session.block()
+  if (!hasTurn(session)) return session.block()
+
   // 2. Apply a pending cancel request, and follow a change of the tenant.
   const failure = cancellationOf(session) ?? followReportedTenant(session)
   if (failure === 'waits') return session.block()
-  const mayName = failure === undefined && watch.isBegin && mayNameTenant(session)
-  // The new transaction may have to go elsewhere, so it must not share the database with the one before.
-  if (mayName && !exchange.isAnswered) return session.block()
-  const begun = mayName ? plainBegin(reader) : undefined
-  // `namesTransactions` means that an earlier transaction of the session has named its own tenant, as by SET LOCAL.
-  if (begun !== undefined && session.tenancy.namesTransactions && session.isIdle) return deferBegin(session, begun)
+  const isDeferred = failure === undefined && watch.isBegin ? takeBegin(session) : undefined
+  if (isDeferred !== undefined) return isDeferred
   // If the message sets the tenant, the route changes now. The result says whether for the session or for the transaction.
   const scopeOrFailure = failure ?? followTenant(session, meaning)
   if (scopeOrFailure === 'waits') return session.block()
 
   // 3. Get the verdict. A refused message still takes the next steps, because a message that fails is sent in its place.
-  // `refusalAway` refuses what a transaction must not do outside its session's database, such as NOTIFY.
   const { statement } = watch
-  const refusal =
-    scopeOrFailure instanceof SqlError
-      ? scopeOrFailure
-      : reader.type === CLIENT.execute
-        ? judge(session, undefined, meaning)
-        : statement && (judge(session, statement, meaning) ?? refusalAway(session, statement))
+  const refusal = scopeOrFailure instanceof SqlError ? scopeOrFailure : verdictOn(session, statement, meaning)
   if (refusal === 'incomplete') return false
   if (refusal === 'waits') return session.block()
   // In a replay, the client may already have a response to this statement, so the whole transaction fails.
   if (refusal !== undefined && session.phase.name === 'replaying') session.phase.replay.refusal ??= refusal
 
-  // 4. At the start of a batch, buffer the message until its tenant is known, or move to the right database and get a permit.
-  if (
-    (!exchange.isInBatch || session.transaction.permit === undefined) &&
-    (NEEDS_OWNER[reader.type] === 1 || !prelude.isEmpty)
-  ) {
-    // `missing` has the client's prepared statements that this database lacks. A Describe may need one of them prepared first,
-    // which does not happen for buffered messages.
-    const mayBeMissing = reader.type === CLIENT.describe && session.upstream.missing.size > 0
-    if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing && refusal === undefined) return prelude.add(reader)
-    // If its tenant is moving, the batch may wait at the new owner. It is not judged again there, which a session with advisory
-    // locks needs: its reads must first wait until that database has the commits of the lock's previous holder.
-    const mayGoAhead = refusal === undefined && !session.locks.held.isInUse && session.router.mayGoAhead
-    if (!mayBegin(session, meaning, mayGoAhead)) return session.block()
-    if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
-    if (exchange.isIdle && session.phase.name !== 'replaying') session.begin()
+  // 4. Find the database.
+  const isBuffered = openBatch(session, meaning, refusal !== undefined)
+  if (isBuffered !== undefined) return isBuffered
+
+  // 5. Send.
+  return dispatch(session, statement, meaning, scopeOrFailure instanceof SqlError ? undefined : scopeOrFailure, refusal)
+}
+
+/** Whether the permit and the earlier messages let the current one go on. If not, it starts what will let it go. */
+function hasTurn(session: SessionContext): boolean {
+  if (session.transaction.permit?.maySend() === false && !isRollback(session)) {
+    // The tenant may be moving, so log in early to the databases that may become its owner.
+    session.upstream.prepare(session.ended.signal)
+    // A Flush stops the database's idle timeouts while the client's message waits.
+    if (session.exchange.isAnswered) session.toServer.add(FLUSH)
+    return false
   }
-  // 5. Send. The prelude is sent inside a batch too: an error can show that the previous batch has not ended.
-  if (!prelude.isEmpty) session.sendPrelude()
-  const scope = scopeOrFailure instanceof SqlError ? undefined : scopeOrFailure
+  return NEEDS_OWNER[session.client.reader.type] !== 1 || mayFollow(session)
+}
+
+/**
+ * Holds back or answers a BEGIN whose transaction may name a tenant of its own.
+ *
+ * @returns the handler's result, or undefined if the BEGIN goes on like any other message
+ */
+function takeBegin(session: SessionContext): boolean | undefined {
+  if (!mayNameTenant(session)) return undefined
+  // The new transaction may have to go elsewhere, so it must not share the database with the one before.
+  if (!session.exchange.isAnswered) return session.block()
+  const begun = plainBegin(session.client.reader)
+  // `namesTransactions` means that an earlier transaction of the session has named its own tenant, as by SET LOCAL.
+  if (begun !== undefined && session.tenancy.namesTransactions && session.isIdle) return deferBegin(session, begun)
+  return undefined
+}
+
+/** Judges the current message, if it has a statement or runs one. The result is that of `judge`. */
+function verdictOn(session: SessionContext, statement: Statement | undefined, meaning: Meaning): Verdict {
+  if (session.client.reader.type === CLIENT.execute) return judge(session, undefined, meaning)
+  // `refusalAway` refuses what a transaction must not do outside its session's database, such as NOTIFY.
+  return statement && (judge(session, statement, meaning) ?? refusalAway(session, statement))
+}
+
+/**
+ * At the start of a batch, buffers the message until its tenant is known, or moves to the right database and gets a permit.
+ *
+ * @returns the handler's result, or undefined if the message can be sent now
+ */
+function openBatch(session: SessionContext, meaning: Meaning, isRefused: boolean): boolean | undefined {
+  const { exchange, prelude } = session
+  const { reader } = session.client
+  if (exchange.isInBatch && session.transaction.permit !== undefined) return undefined
+  if (NEEDS_OWNER[reader.type] !== 1 && prelude.isEmpty) return undefined
+  // `missing` has the client's prepared statements that this database lacks. A Describe may need one of them prepared first,
+  // which does not happen for buffered messages.
+  const mayBeMissing = reader.type === CLIENT.describe && session.upstream.missing.size > 0
+  if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing && !isRefused) return prelude.add(reader)
+  // If its tenant is moving, the batch may wait at the new owner. It is not judged again there, which a session with advisory
+  // locks needs: its reads must first wait until that database has the commits of the lock's previous holder.
+  const mayGoAhead = !isRefused && !session.locks.held.isInUse && session.router.mayGoAhead
+  if (!mayBegin(session, meaning, mayGoAhead)) return session.block()
+  if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
+  if (exchange.isIdle && session.phase.name !== 'replaying') session.begin()
+  return undefined
+}
+
+/** Sends the message, or a stand-in for a refused one, and shows it to each tracker of the session's state. */
+function dispatch(
+  session: SessionContext,
+  statement: Statement | undefined,
+  meaning: Meaning,
+  scope: Scope | undefined,
+  refusal: SqlError | undefined,
+): boolean {
+  // The prelude is sent inside a batch too: an error can show that the previous batch has not ended.
+  if (!session.prelude.isEmpty) session.sendPrelude()
   // Record the setting's new value only now, because the database had the former one until this message. A refused SET may have
   // changed the route too, so it is recorded as well. After ROLLBACK TO, the proxy then finds that the database has another
   // value than the recorded one, and corrects the route.
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
-  const isCall = reader.type === CLIENT.functionCall
+  const isCall = session.client.reader.type === CLIENT.functionCall
   const isRepetition = isRepeated(session)
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
-  // Show the message to each tracker of the session's state. Only the last call sends anything: behind a commit, it may add a
-  // query for the commit's LSN, by which the response waits for replication.
-  if (isSent && statement !== undefined) session.router.sent(statement, refusal !== undefined, isRepetition)
-  if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
-  if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
-  if (isSent && (statement !== undefined || isCall)) session.transaction.commitRisk.sent(statement)
-  if (isSent) session.locks.sent(refusal !== undefined)
-  if (isSent) session.receipt.sendAfterCommit()
-  return isSent
+  if (!isSent) return false
+  if (statement !== undefined) {
+    session.router.sent(statement, refusal !== undefined, isRepetition)
+    session.refusals.sent(statement, session.isReplaying)
+    session.transaction.globalWrite.noteStatement(statement.shape)
+  }
+  if (statement !== undefined || isCall) session.transaction.commitRisk.sent(statement)
+  session.locks.sent(refusal !== undefined)
+  // Behind a commit, this may add a query for the commit's LSN, by which the response waits for replication.
+  session.receipt.sendAfterCommit()
+  return true
 }
 
 /** Whether the current message may be sent behind those before it. If not, it starts what will let it go. */
@@ -276,11 +319,7 @@ const mayBeNext = ({ exchange, transaction: { boundaries, hasSent } }: SessionCo
  * @returns undefined if the caller may go on, `waits` if the message is to be handled again later, `incomplete` if more of it
  *   must arrive or be scanned, or the error with which it fails
  */
-function judge(
-  session: SessionContext,
-  statement: Statement | undefined,
-  meaning: Meaning,
-): SqlError | 'waits' | 'incomplete' | undefined {
+function judge(session: SessionContext, statement: Statement | undefined, meaning: Meaning): Verdict {
   // After an error, the database ignores all messages up to the next Sync, so they need no verdict.
   if (session.exchange.isSkipping) return undefined
   // `due` is the error with which this statement's last wait has ended.

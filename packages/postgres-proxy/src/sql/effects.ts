@@ -244,13 +244,8 @@ class SettingCalls {
     const [last, beforeLast, call] = [this.#last, this.#beforeLast, this.#calls.at(-1)]
     const followsSet = is(last, 'set') || (is(beforeLast, 'set') && (is(last, 'session') || is(last, 'local')))
     if (token.kind === 'name' && followsSet) this.#note(token.text)
-    else if (is(token, '(')) {
-      this.#depth++
-      this.maySetKey ||=
-        last?.kind === 'name' && this.#functions?.names.has(last.text.slice(last.text.lastIndexOf('.') + 1)) === true
-      if (isSetConfig(last)) this.#calls.push({ depth: this.#depth, isNamed: false })
-      if (this.#calls.length > SETTINGS_MAX) this.#calls.pop()
-    } else if (is(token, ')')) {
+    else if (is(token, '(')) this.#open(last)
+    else if (is(token, ')')) {
       if (call?.depth === this.#depth--) {
         this.#calls.pop()
         const isLocal = is(beforeLast, ',') && is(last, 'true')
@@ -264,6 +259,15 @@ class SettingCalls {
     }
     this.#beforeLast = last
     this.#last = token
+  }
+
+  /** Reads an opening parenthesis, which begins a call if `last` is the name of a function. */
+  #open(last: SqlToken | undefined): void {
+    this.#depth++
+    this.maySetKey ||=
+      last?.kind === 'name' && this.#functions?.names.has(last.text.slice(last.text.lastIndexOf('.') + 1)) === true
+    if (isSetConfig(last)) this.#calls.push({ depth: this.#depth, isNamed: false })
+    if (this.#calls.length > SETTINGS_MAX) this.#calls.pop()
   }
 
   #note(name: string): void {

@@ -78,9 +78,6 @@ function read(sql: string, backslashes: boolean): SqlShape {
     // The name after DEALLOCATE, or `all` for DEALLOCATE ALL and DISCARD ALL.
     const dropped = /^(?:discard (?=all$)|deallocate (?:prepare )?)(.+)/.exec(head)?.[1]
     const before = shape ?? PLAIN
-    let { afterEnd } = before
-    if (afterEnd !== undefined) afterEnd = afterEnd === 'nothing' && isBegin ? 'begin' : 'work'
-    else if (isEnd) afterEnd = head.endsWith('and chain') ? 'begin' : 'nothing'
     shape = {
       isAtomic: shape === undefined && ROWS_WORD.test(head),
       isBegin: shape === undefined && isBegin,
@@ -91,10 +88,16 @@ function read(sql: string, backslashes: boolean): SqlShape {
       worksAfterRewind: before.worksAfterRewind || (before.rewinds && !isEnd && !head.startsWith('release ')),
       setsAfterSavepoint: before.setsAfterSavepoint || (before.hasSavepoint && /^set |\bset_config\b/.test(head)),
       deallocates: dropped === 'all' || before.deallocates === true || (dropped ?? before.deallocates),
-      afterEnd,
+      afterEnd: afterEndOf(before, head, isBegin, isEnd),
     }
   }
   return shape ?? PLAIN
+}
+
+function afterEndOf({ afterEnd }: SqlShape, head: string, isBegin: boolean, isEnd: boolean): SqlShape['afterEnd'] {
+  if (afterEnd !== undefined) return afterEnd === 'nothing' && isBegin ? 'begin' : 'work'
+  if (!isEnd) return undefined
+  return head.endsWith('and chain') ? 'begin' : 'nothing'
 }
 
 /** The first words of each statement, and `set_config` wherever it occurs. A literal is `?`. */

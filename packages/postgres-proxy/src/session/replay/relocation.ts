@@ -164,28 +164,9 @@ export function relocate(
   const { recorder, tenancy, watch, server, exchange } = session
   const [{ unnamed }, current] = [recorder, watch.statement]
   const keepsRoute = cause === 'home' || cause === 'copy'
-  if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
-  const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
-  // `replayValue` is set if the transaction has written only global rows. It has the values, such as ids, that the database
-  // generated for them, which the replay gets in a setting. The replay writes those rows tentatively, unless it goes to the
-  // home.
-  const { replayValue } = session.transaction.globalWrite
-  // An earlier replay has added settings to the recording that were meant for its destination. For example, `relocated` forbids
-  // local tables, which the transaction may use again if it now returns to its session's database. `work` adds those that the
-  // new destination needs. `visitor`, which asks for the home's check at the commit, is removed only from a transaction that
-  // goes on to a tenant after its global writes (`replayValue`).
-  const outdated = [MIXED.replayed, GLOBAL_WRITES.relocated, ...(replayValue ? [GLOBAL_WRITES.visitor] : [])]
-  const taken = recorded && outdated.reduce(withoutSetting, recorded)
-  if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
-  // A driver that waits for a Describe's result has prepared the unnamed statement before the recording began. The check below
-  // needs that Parse too.
-  const bindsUnnamed = taken.sent.some((whole) => whole[0] === CLIENT.bind && watch.statementOf(whole) === undefined)
-  const sent = unnamed !== undefined && bindsUnnamed && needsUnnamed(taken.sent) ? [unnamed, ...taken.sent] : taken.sent
-  if (!mayReplay({ ...taken, sent }, watch.statementOf))
-    return cannotReplay('CALL or DO may have committed a part of it')
-  // A replay would run the canceled statement again, and nobody would cancel it a second time.
-  if (taken.received.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
-    return cannotReplay('one of its statements was canceled')
+  const replayable = takeReplayable(session)
+  if (replayable instanceof SqlError) return replayable
+  const { taken, sent, replayValue } = replayable
   // A global write normally takes the transaction to the home. But a replay there would fail if the transaction has locked a
   // tenant's rows, or has read a tenant of which the home has no replica. Such a transaction stays: it is replayed here, as a
   // mixed one. If this database cannot commit that, it refuses the write again, and the second replay goes to the home after
@@ -275,6 +256,10 @@ export function relocate(
       keepPrepared(session, taken)
       return failWith(CANCELED)
     }
+    return startReplay(writesGlobal, mayTakeSnapshot)
+  }
+  /** Sends the recorded messages to the destination, after the settings that its fence needs. */
+  const startReplay = (writesGlobal: boolean, mayTakeSnapshot: boolean): Resumed => {
     // The first attempt has deallocated these statements, and the replay will use them again. Those in `missing` are prepared
     // at their next use. `known`, the proxy's copy of the session's settings and prepared statements, no longer holds.
     if (watch.deallocated.length > 0) session.upstream.known = undefined
@@ -310,6 +295,42 @@ export function relocate(
   }
   void session.aside(work, { name: 'replaying', replay: provisional })
   return undefined
+}
+
+interface Replayable {
+  readonly taken: Recording
+  /** The messages of `taken`, after the Parse of the unnamed statement if they need it. */
+  readonly sent: readonly Buffer[]
+  readonly replayValue: string | undefined
+}
+
+/** Takes the recording of the transaction, or returns why it cannot be replayed. */
+function takeReplayable(session: SessionContext): Replayable | SqlError {
+  const { recorder, tenancy, watch } = session
+  const { unnamed } = recorder
+  if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
+  const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
+  // `replayValue` is set if the transaction has written only global rows. It has the values, such as ids, that the database
+  // generated for them, which the replay gets in a setting. The replay writes those rows tentatively, unless it goes to the
+  // home.
+  const { replayValue } = session.transaction.globalWrite
+  // An earlier replay has added settings to the recording that were meant for its destination. For example, `relocated` forbids
+  // local tables, which the transaction may use again if it now returns to its session's database. `work` adds those that the
+  // new destination needs. `visitor`, which asks for the home's check at the commit, is removed only from a transaction that
+  // goes on to a tenant after its global writes (`replayValue`).
+  const outdated = [MIXED.replayed, GLOBAL_WRITES.relocated, ...(replayValue ? [GLOBAL_WRITES.visitor] : [])]
+  const taken = recorded && outdated.reduce(withoutSetting, recorded)
+  if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
+  // A driver that waits for a Describe's result has prepared the unnamed statement before the recording began. The check below
+  // needs that Parse too.
+  const bindsUnnamed = taken.sent.some((whole) => whole[0] === CLIENT.bind && watch.statementOf(whole) === undefined)
+  const sent = unnamed !== undefined && bindsUnnamed && needsUnnamed(taken.sent) ? [unnamed, ...taken.sent] : taken.sent
+  if (!mayReplay({ ...taken, sent }, watch.statementOf))
+    return cannotReplay('CALL or DO may have committed a part of it')
+  // A replay would run the canceled statement again, and nobody would cancel it a second time.
+  if (taken.received.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
+    return cannotReplay('one of its statements was canceled')
+  return { taken, sent, replayValue }
 }
 
 /** Whether a statement may set a transaction mode, such as the isolation level, that must come before the first snapshot. */
