@@ -17,7 +17,7 @@ etcd:
 nats: { ping: 2s, pingsOutMax: 2, payloadMax: 1MiB }
 
 # A new cluster starts with the leases, the clock offset and `moratorium` that are written here. A running one is changed by
-# `meridian config set`; what is written here must follow, or servers refuse to start.
+# `meridian config set`. The clock offset and `moratorium` here must then follow; the leases need not.
 timing:
   regionLease: 9s
   regionRenew: 2s

@@ -6,6 +6,7 @@ export type { LeaderSettings } from './leader-settings.ts'
 export { DEFAULT_TIMING, moratoriumTimingOf } from './timing.ts'
 export type { Timing } from './timing.ts'
 export {
+  bindingDifferences,
   differenceText,
   parseSetting,
   SETTING_NAMES,

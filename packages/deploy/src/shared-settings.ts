@@ -65,6 +65,13 @@ export function settingDifferences(file: SharedSettings, world: SettingsRecord):
   })
 }
 
+/**
+ * The differences that a file has to correct. Nodes and agents read `maxClockOffset` from their files, and `moratorium` decides
+ * which timing a file may have. A lease in a file is only the first value of a new cluster.
+ */
+export const bindingDifferences = (file: SharedSettings, world: SettingsRecord): readonly SettingDifference[] =>
+  settingDifferences(file, world).filter(({ name }) => name === 'maxClockOffset' || name === 'moratorium')
+
 /** One sentence with the setting, both values, the file and what to do. */
 export function differenceText({ name, file, world }: SettingDifference, path: string): string {
   return (

@@ -3,7 +3,7 @@ import { durationField } from './config-fields.ts'
 import { formatDuration } from './duration.ts'
 
 /**
- * Durations in ms. Leases and the clock offset are stored in one record in G; a file must repeat the same values (see
+ * Durations in ms. The leases here are only the first values of a new cluster: processes use the record in the global tier (see
  * `shared-settings.ts`). The wait of a takeover follows from the lease.
  */
 export interface Timing {
@@ -116,7 +116,7 @@ export function moratoriumComplaint({ regionLeaseMs, regionRenewMs }: RegionTime
   const goneMs = Math.max(RENEWALS_MISSED * regionRenewMs, regionRenewMs + GLOBAL_SILENT_MS)
   const neededMs = ASK_EVERY_MS + ANSWER_MS_MAX
   if (regionLeaseMs - goneMs >= neededMs) return undefined
-  return `the region lease of ${formatDuration(regionLeaseMs)}, renewed every ${formatDuration(regionRenewMs)}, would end before all regions can give their promise: "timing.regionLease" must be at least ${formatDuration(goneMs + neededMs)}`
+  return `the region lease of ${formatDuration(regionLeaseMs)}, renewed every ${formatDuration(regionRenewMs)}, would end before all regions can give their promise: regionLease must be at least ${formatDuration(goneMs + neededMs)}`
 }
 
 function renewalComplaint({ regionRenewMs, regionLeaseMs }: Timing): string | undefined {

@@ -1,4 +1,4 @@
-import { boundsUnder, DataNode } from '@meridian/data-node'
+import { DataNode } from '@meridian/data-node'
 import { serversOfRegion } from '@meridian/deploy'
 import type { NodePlace, ProcessConfig } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
@@ -54,7 +54,6 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
       ? {}
       : { authorize: withLimits(access.authorize, () => systemClock.nowMs(), undefined, config.callsPerSecond) }),
     ...(config.timing.deleteAfterMs === undefined ? {} : { deleteAfterMs: config.timing.deleteAfterMs }),
-    bounds: boundsUnder(config.timing.regionLeaseMs),
     crash,
     onBroken: (error) => onFailure('storage', error),
   })

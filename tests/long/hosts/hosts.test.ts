@@ -209,11 +209,11 @@ describe.skipIf(forbidden !== '')(`regions on hosts of their own${forbidden}`, {
     const [region] = world.regions
     if (region === undefined) throw new Error('no regions')
     await region.down()
-    await world.set(['timing', 'regionLease'], '15s')
+    await world.set(['timing', 'maxClockOffset'], '900ms')
     await world.render([region])
     // It does not matter if `region up` reports success. Its log says why the server ended.
     const up = region.up().catch(() => {})
-    await waitFor('the reason', () => region.log.includes('timing.regionLease is 15s'), {
+    await waitFor('the reason', () => region.log.includes('timing.maxClockOffset is 900ms'), {
       timeoutMs: WRITES_MS_MAX,
       diagnose: () => region.log,
     })

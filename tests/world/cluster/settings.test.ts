@@ -22,10 +22,10 @@ async function startStores() {
   const regions = [{ id: 'eu', displayName: 'EU', servers: addresses }]
   const places = addresses.map((address, at) => ({ id: `s${at + 1}`, listen: address, advertise: address }))
 
-  /** Runs a server whose file has this region lease. */
-  const start = async (id: string, regionLease: string) => {
-    const file = join(dir.path, `${id}-${regionLease}.yaml`)
-    const shared = { timing: { regionLease }, moratorium: false, leader: { objective: 'mean' }, regions }
+  /** Runs a server whose file has this timing. */
+  const start = async (id: string, timing: Record<string, string>) => {
+    const file = join(dir.path, `${id}-${Object.values(timing).join('-')}.yaml`)
+    const shared = { timing, moratorium: false, leader: { objective: 'mean' }, regions }
     const local = {
       region: 'eu',
       displayName: 'EU',
@@ -59,20 +59,22 @@ async function startStores() {
   return { addresses, start, settings, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
-it('a server with a wrong value in its file is refused; with an outdated value it starts and uses the shared one', async () => {
+it('a server uses the stored lease, whatever its file says; a wrong clock offset is refused, and an outdated one logged', async () => {
   await using world = await startStores()
   const serves = (at: number) => async () => (await world.settings(at)) !== undefined
-  await using first = await world.start('s1', '9s')
+  await using first = await world.start('s1', { regionLease: '9s' })
   await waitFor('the first server serves', serves(0), { timeoutMs: START_MS_MAX, diagnose: () => first.text.err })
 
-  await using refused = await world.start('s2', '20s')
+  await using refused = await world.start('s2', { maxClockOffset: '900ms' })
   await refused.closed
   expect(refused.exitCode()).toBe(2)
-  expect(refused.text.err).toContain(`timing.regionLease is 20s in ${refused.file} and 9s in the running cluster`)
+  expect(refused.text.err).toContain(
+    `timing.maxClockOffset is 900ms in ${refused.file} and 500ms in the running cluster`,
+  )
 
   const [address = ''] = world.addresses
   const changed = await meridian('', '--server', address, 'config', 'set', 'regionLease', '12s')
-  expect(changed).toMatchObject({ code: 0, out: 'regionLease: 9s -> 12s\n' })
+  expect(changed).toMatchObject({ code: 0, out: 'regionLease: 9s -> 12s\n', err: '' })
   const shown = await meridian('', '--server', address, 'config', 'show', '--json')
   expect(JSON.parse(shown.out)).toMatchObject({
     revision: expect.any(Number),
@@ -80,7 +82,8 @@ it('a server with a wrong value in its file is refused; with an outdated value i
     earlier: [{ regionLeaseMs: 9000, moratorium: false }],
   })
 
-  await using late = await world.start('s2', '9s')
+  await meridian('', '--server', address, 'config', 'set', 'maxClockOffset', '600ms')
+  await using late = await world.start('s2', { regionLease: '20s' })
   await waitFor('the second server serves', serves(1), { timeoutMs: START_MS_MAX, diagnose: () => late.text.err })
   expect(late.text.out + late.text.err).toContain('the configuration file is out of date')
   await waitFor('renewals grant the new length', async () => {

@@ -65,11 +65,18 @@ const RANGES_MAX = 65_536
  */
 export class RegionLeases {
   readonly #byRange = new Map<RangeId, readonly { readonly generation: Generation; readonly clock: LeaseClock }[]>()
+  #longestMs = 0
+
+  /** The most that was ever left of the region lease in an answer. Just after a renewal, that is its whole length. */
+  get longestMs(): number {
+    return this.#longestMs
+  }
 
   /**
    * Extends each pair by `remainingMs`, or by its own value if that is longer (a budget or a promise).
    */
   confirmed(sentMs: number, remainingMs: number, pairs: readonly (RangeGeneration & { remainingMs?: number })[]): void {
+    this.#longestMs = Math.max(this.#longestMs, remainingMs)
     for (const pair of pairs) {
       const durationMs = Math.max(remainingMs, pair.remainingMs ?? 0)
       if (durationMs <= 0) continue

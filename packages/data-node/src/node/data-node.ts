@@ -10,6 +10,7 @@ import { ChannelPool, FaultGate, gated, grpcTransport } from '@meridian/rpc'
 import type { RpcServer, Transport } from '@meridian/rpc'
 import { counted, MeridianError, parseShardId, RELEASE } from '@meridian/topology'
 import type { NodeEpoch, ShardId } from '@meridian/topology'
+import { boundsUnder } from '../replica/bounds.ts'
 import type { NodeStorage, OpenNodeStorage } from '../storage/node-storage.ts'
 import { SqliteStorage } from '../storage/sqlite-storage.ts'
 import { CopyBudget } from './copy-budget.ts'
@@ -61,6 +62,7 @@ export class DataNode implements AsyncDisposable {
   readonly #retries: RetryPacer
   readonly #nodeLease = new LeaseClock()
   readonly #regionLeases = new RegionLeases()
+  readonly #bounds = boundsUnder(this.#regionLeases)
   readonly #leases: DoorLeases = { node: this.#nodeLease, region: this.#regionLeases }
   readonly #lag: LagMeter
   readonly #leadershipStarts: LeadershipStartLimiter
@@ -420,7 +422,7 @@ export class DataNode implements AsyncDisposable {
   }
 
   #open(shardId: ShardId): ShardHost {
-    const { nodeId, clock, log, bounds, rules } = this.#config
+    const { nodeId, clock, log, bounds = this.#bounds, rules } = this.#config
     return new ShardHost({
       shardId,
       self: nodeId,

@@ -1,3 +1,5 @@
+import type { RegionLeases } from '@meridian/agent/fence'
+
 /** Limits of one shard replica. A node may use smaller ones. Simulations do, to reach the edge cases. */
 export interface ReplicaBounds {
   /** Limit for the entries of one append, in bytes of keys and values. A single larger entry is sent alone. */
@@ -83,7 +85,15 @@ export const REPLICA_BOUNDS: ReplicaBounds = {
   sessionWindowsMax: 1024,
 }
 
-/** The limits of a node for this length of the region lease. The default of `silentMs` is for leases of 9 s. */
-export function boundsUnder(regionLeaseMs: number): ReplicaBounds {
-  return { ...REPLICA_BOUNDS, silentMs: Math.max(REPLICA_BOUNDS.silentMs, 3 * regionLeaseMs) }
+/**
+ * The limits of a node, which follow the region lease as the region grants it. The default of `silentMs` is for leases of 9 s. A
+ * region renews after a third of its lease, so `longestMs` is about two thirds of it or more.
+ */
+export function boundsUnder(leases: Pick<RegionLeases, 'longestMs'>): ReplicaBounds {
+  return {
+    ...REPLICA_BOUNDS,
+    get silentMs() {
+      return Math.max(REPLICA_BOUNDS.silentMs, 3 * leases.longestMs)
+    },
+  }
 }

@@ -13,16 +13,15 @@ import type { Revision, SettingsRecord, SharedSettings, StoredSettings } from '@
 const NONE = 0n as Revision
 
 /**
- * The shared settings. The first server that asks creates them from its own file. The files of all others are only
- * compared with them.
+ * The shared settings. The first server that asks creates them from its own file, and all others get the stored ones.
  *
- * @returns undefined when a newer version wrote a record that this one cannot read
+ * @throws MeridianError VERSION_MISMATCH when this version cannot read them. The lease in a file is no substitute
  */
 export async function openSettings(
   store: Store,
   own: Omit<SettingsRecord, 'earlier'>,
   signal: AbortSignal,
-): Promise<SettingsRecord | undefined> {
+): Promise<SettingsRecord> {
   const record = { ...own, earlier: [] }
   const outcome = await store
     .txn(
@@ -40,7 +39,13 @@ export async function openSettings(
       return { committed: false, records: [found] } as const
     })
   const [stored] = outcome.committed ? [] : outcome.records
-  return stored === undefined ? record : new UnreadableRecords().read(SETTINGS_KEY, stored.value, decodeSettings)
+  if (stored === undefined) return record
+  const settings = new UnreadableRecords().read(SETTINGS_KEY, stored.value, decodeSettings)
+  if (settings !== undefined) return settings
+  throw new MeridianError(
+    'VERSION_MISMATCH',
+    `this release cannot read ${SETTINGS_KEY} in the global tier: install the release that the cluster runs`,
+  )
 }
 
 /** @throws MeridianError UNAVAILABLE when there are none: a server that starts creates them */

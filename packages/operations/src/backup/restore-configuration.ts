@@ -30,7 +30,7 @@ export const recordsOfBackup = ({ files, manifest }: RestoreOptions): Promise<Re
 
 /**
  * Restores the roles into a cluster that has none, and finds what else differs. Settings stay, because the files of the
- * regions have to agree with them. It never throws: the data is back by now, and the command has to say so.
+ * regions have to agree with some. It never throws: the data is back by now, and the command has to say so.
  *
  * @param storeAccess the last call of a restore: afterwards the caller has only the roles that the backup gives
  */

@@ -114,12 +114,11 @@ export async function openTiers(
   const [globalAt, regionalAt] = [config.global, config.regional].map(({ endpoints }) => endpoints.join(', '))
   waitFor(`the global tier at ${globalAt} and the regional tier at ${regionalAt}`)
   const globalIncarnation = await openGlobalTier(opening, signal)
-  const told = settingsIn(config)
-  const world = await answered(() => openSettings(globalStore, { ...told, clusterVersion: release.format }, signal))
+  const first = { ...settingsIn(config), clusterVersion: release.format }
+  const begunWith = await answered(() => openSettings(globalStore, first, signal))
   // Check this before reading records that this release may not understand.
-  checkRelease(release, world?.clusterVersion ?? FIRST_CLUSTER_VERSION)
-  if (world !== undefined) checkSettings(config, world, log)
-  const begunWith: SharedSettings = world ?? told
+  checkRelease(release, begunWith.clusterVersion ?? FIRST_CLUSTER_VERSION)
+  checkSettings(config, begunWith, log)
   // Until here, the clocks used the value from the file.
   hlc.changeMaxOffset(begunWith.maxClockOffsetMs)
   await untilAdmitted(opening, signal)

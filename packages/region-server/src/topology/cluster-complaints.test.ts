@@ -39,3 +39,11 @@ it('refuses a site while a server runs a release that cannot read it', () => {
   expect(clusterComplaints(running('0.6.0'), topology, grown).join()).toContain('first upgrade')
   expect(clusterComplaints(running('0.7.0'), topology, grown)).toEqual([])
 })
+
+it('checks a new time between renewals against the stored lease', () => {
+  const timed = (renew: string) =>
+    parseRecorded(TEXT.replace('regions:', `timing: { regionLease: 30s, regionRenew: ${renew} }\nregions:`))
+  const running = { ...cluster, settings: { ...cluster.settings, moratorium: true } }
+  expect(clusterComplaints(running, timed('2s'), timed('1s'))).toEqual([])
+  expect(clusterComplaints(running, timed('2s'), timed('5s')).join()).toContain('regionLease must be at least')
+})

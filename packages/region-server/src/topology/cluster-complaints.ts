@@ -1,4 +1,11 @@
-import { agentName, plannedMembers, serverAddresses, settingDifferences, settingsIn } from '@meridian/deploy'
+import {
+  agentName,
+  plannedMembers,
+  serverAddresses,
+  settingDifferences,
+  settingsComplaint,
+  settingsIn,
+} from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
 import type { StoreMember } from '@meridian/store'
 import { isOlderVersion } from '@meridian/topology'
@@ -54,6 +61,9 @@ export function clusterComplaints(cluster: RunningCluster, before: Topology | un
     .map(
       ({ name, file, world }) => `${name} is ${world} in the cluster: first run "meridian config set ${name} ${file}"`,
     )
+  // The file was checked only against its own lease, which need not be the cluster's.
+  const hasNewRenewal = before !== undefined && before.timing.regionRenewMs !== after.timing.regionRenewMs
+  const renewal = hasNewRenewal ? cluster.settings && settingsComplaint(cluster.settings, after) : undefined
   return [
     ...(cluster.name === undefined || cluster.name === after.name ? [] : [`the cluster has "name: ${cluster.name}"`]),
     ...(cluster.hasTls === (after.tls !== undefined)
@@ -63,6 +73,7 @@ export function clusterComplaints(cluster: RunningCluster, before: Topology | un
     ...voters,
     ...databases,
     ...settings,
+    ...(renewal === undefined ? [] : [renewal]),
     ...siteComplaints(cluster, after),
   ]
 }

@@ -6,6 +6,7 @@ import { isMeridianError } from '@meridian/topology'
 import { callOptions } from '../../change/range-results.ts'
 import { persistently } from '../../change/following.ts'
 import type { CommandContext } from '../../program/program.ts'
+import { noteNextSteps } from '../config/next-steps.ts'
 import { accessPlan, exportedAccess, exportedSettings, settingsSteps } from './cluster-plan.ts'
 import type { AccessChange, AccessOptions, AccessPlan } from './cluster-plan.ts'
 
@@ -33,9 +34,7 @@ export async function settingsActions(
     check: () => operations.changeSettings(changes, revision, true, callOptions(context)),
     take: async () => {
       await operations.changeSettings(changes, revision, false, callOptions(context))
-      if (changes.maxClockOffsetMs !== undefined || changes.moratorium !== undefined)
-        context.terminal.note('servers apply this at their next start: stop all servers of a region, then start them')
-      context.terminal.note('now make the same change in topology.yaml, and run: meridian region render')
+      noteNextSteps(context, changes)
     },
   }))
 }

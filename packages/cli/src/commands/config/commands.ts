@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { EXIT_CODES } from '@meridian/protocol'
+import type { SettingName } from '@meridian/deploy'
 import type { Command } from 'commander'
 import { connect } from '../../connection/connection.ts'
 import { contextOf } from '../../program/program.ts'
@@ -8,6 +9,7 @@ import { withExamples } from '../../program/command-help.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { REGIONS } from '../../paths.ts'
 import { DRILLS, drillsAllowed, onOrOff, setDrills } from './drills.ts'
+import { noteNextSteps } from './next-steps.ts'
 
 const call = ({ options, signal }: CommandContext) => ({ timeoutMs: options.timeoutMs, signal })
 
@@ -80,9 +82,9 @@ function addSet(config: Command): void {
     .action(async (name: string, value: string, options: { dryRun?: boolean }, self: Command) => {
       const context = contextOf(self)
       if (name === DRILLS) return setDrills(context, value, options.dryRun ?? false)
-      const { parseSetting, settingText, SETTINGS } = await import('@meridian/deploy')
+      const { parseSetting, settingText } = await import('@meridian/deploy')
       const change = parseSetting(name, value)
-      const known = name as keyof typeof SETTINGS
+      const known = name as SettingName
       await using connection = await connect(context, { need: 'nothing' })
       const { operations } = connection.client
       const { settings, revision } = await operations.settings(call(context))
@@ -98,11 +100,7 @@ function addSet(config: Command): void {
             : `${name}: ${from} -> ${to}${dryRun ? ' (dry run, not changed)' : ''}`,
         ],
       )
-      if (from === to || dryRun) return
-      if (known === 'maxClockOffset' || known === 'moratorium') {
-        context.terminal.note('servers apply this at their next start: stop all servers of a region, then start them')
-      }
-      context.terminal.note(`now set ${SETTINGS[known].place}: ${to} in topology.yaml, and run: meridian region render`)
+      if (from !== to && !dryRun) noteNextSteps(context, change)
     })
   withExamples(
     command,
@@ -116,7 +114,10 @@ function addDiff(config: Command): void {
   const command = config
     .command('diff')
     .summary('Compare a file with the running cluster.')
-    .description('Compares a topology file with the settings of the running cluster. Exits with 6 when they differ.')
+    .description(
+      'Compares a topology file with the settings of the running cluster. Exits with 6 when they differ. A different lease ' +
+        'does no harm: the file has only the first value.',
+    )
     .argument('[file]', 'a topology file', join(REGIONS, 'topology.yaml'))
     .action(async (file: string, _: unknown, self: Command) => {
       const context = contextOf(self)

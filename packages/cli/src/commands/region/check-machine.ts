@@ -6,6 +6,7 @@ import { MeridianClient, silentBus } from '@meridian/client'
 import {
   certificateFindings,
   clockFinding,
+  bindingDifferences,
   differenceText,
   folderPortUses,
   found,
@@ -18,7 +19,6 @@ import {
   nameFindings,
   reachFinding,
   readKernel,
-  settingDifferences,
   settingsIn,
   spaceFinding,
   splitHostPort,
@@ -187,7 +187,7 @@ async function agreementFindings({ operations }: MeridianClient, config: Process
       operations.settings(options),
       operations.upgrade(options),
     ])
-    const differences = settingDifferences(settingsIn(config), { ...settings, earlier })
+    const differences = bindingDifferences(settingsIn(config), { ...settings, earlier })
     const wrong = differences.filter(({ outdated }) => !outdated)
     return [
       found('version', ...versionVerdict(clusterVersion)),
