@@ -144,6 +144,13 @@ describe('the floors of packages/postgres/README.md', () => {
     expect(crossing.length).toBeGreaterThan(100)
     expect(crossing.filter((each) => !isDownwards(each))).toEqual([])
   })
+
+  it('keep schema/apply a leaf of schema', () => {
+    const importers = readdirSync(join(src, 'schema'), { recursive: true, encoding: 'utf8' })
+      .filter((file) => file.endsWith('.ts') && topOf(file) !== 'apply' && !isForTests(file))
+      .filter((file) => /from '[./]+apply\//.test(readFileSync(join(src, 'schema', file), 'utf8')))
+    expect(importers).toEqual(['index.ts'])
+  })
 })
 
 describe('the folders of packages/postgres-proxy', () => {

@@ -1,7 +1,7 @@
 import { parseSync } from 'libpg-query'
 import type { Node, RangeVar } from 'libpg-query'
-import { all, as, strings } from './apply/statement.ts'
-import type { Body } from './apply/statement.ts'
+import { all, as, strings } from './definitions/statement.ts'
+import type { Body } from './definitions/statement.ts'
 
 // A user-defined type, such as an enum, has a different OID in each region's database. A client of Meridian's proxy reaches
 // several of those databases through one connection, and drivers cache type OIDs, so the proxy translates them. This file

@@ -1,6 +1,6 @@
 import type { QualifiedName } from '../../db/quoting.ts'
+import { all, as, nameOf, Statement } from '../definitions/statement.ts'
 import type { SqlStep } from './planned-version.ts'
-import { all, as, nameOf, Statement } from './statement.ts'
 
 // Tracks recently added columns for the planner of `schema apply`, so that changing a default cannot make regions differ.
 //

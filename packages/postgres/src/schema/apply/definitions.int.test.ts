@@ -6,12 +6,12 @@ import { install } from '../../setup/install/install.ts'
 import { startPostgres } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { migrationOf, SHOP_SQL } from '../../testing/migrations.ts'
+import { isRefused } from '../definitions/problem.ts'
+import { readSchema } from '../definitions/read-schema.ts'
+import { definitionOf } from '../definitions/schema.ts'
+import type { Schema } from '../definitions/schema.ts'
 import { planVersion } from './plan-version.ts'
 import type { SqlStep } from './planned-version.ts'
-import { isRefused } from './problem.ts'
-import { readSchema } from './read-schema.ts'
-import { definitionOf } from './schema.ts'
-import type { Schema } from './schema.ts'
 
 // The planner of `schema apply` predicts table definitions and undo statements from a migration's SQL alone. These tests run
 // the SQL in PostgreSQL, and compare the predictions with the catalog.

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { messageOf } from '@meridian/topology'
-import { lineAfter, Refusal } from './problem.ts'
+import { lineAfter, Refusal } from '../definitions/problem.ts'
 
 // Reads and checksums migration files for `meridian schema apply`. The checksum detects edits to a file that was already
 // applied. A `Refusal` is an error that the caller reports to the user with the file's name.

@@ -1,12 +1,12 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { compareLabels, MeridianError, messageOf } from '@meridian/topology'
+import { noting, Refusal } from '../definitions/problem.ts'
+import type { Problem } from '../definitions/problem.ts'
 import { readName, soundsLikeDownFile } from './file-names.ts'
 import type { Form, NamedFile } from './file-names.ts'
 import { checksumOf, readText } from './file-text.ts'
 import type { AppliedFile } from './planned-version.ts'
-import { noting, Refusal } from './problem.ts'
-import type { Problem } from './problem.ts'
 import { dbmateSections, flywaySettings, isDbmate } from './tool-syntax.ts'
 
 // The first step of `meridian schema plan` and `schema apply`: reads a folder of migration files, detects its form (which

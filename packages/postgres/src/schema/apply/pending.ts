@@ -1,7 +1,7 @@
+import type { Problem } from '../definitions/problem.ts'
 import { orderOf } from './folder.ts'
 import type { Folder, Migration } from './folder.ts'
 import type { AppliedFile } from './planned-version.ts'
-import type { Problem } from './problem.ts'
 
 /**
  * Compares a migration folder with the files that were already applied, and returns the migrations that `schema apply` still

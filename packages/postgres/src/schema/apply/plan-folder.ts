@@ -1,14 +1,14 @@
 import { digestOf, MeridianError, quoted, tableKey } from '@meridian/topology'
+import { isRefused } from '../definitions/problem.ts'
+import type { Problem } from '../definitions/problem.ts'
+import { definitionOf } from '../definitions/schema.ts'
+import type { Schema } from '../definitions/schema.ts'
 import { orderOf } from './folder.ts'
 import type { Folder, Migration } from './folder.ts'
 import { pendingIn } from './pending.ts'
 import { planVersion } from './plan-version.ts'
 import type { Plan } from './plan-version.ts'
 import type { AppliedFile, PlannedVersion } from './planned-version.ts'
-import { isRefused } from './problem.ts'
-import type { Problem } from './problem.ts'
-import { definitionOf } from './schema.ts'
-import type { Schema } from './schema.ts'
 import type { SchemaState } from './stored-version.ts'
 
 // The top of the planner behind `meridian schema plan`, `apply` and `baseline`. Each pending migration file becomes one

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { migrationOf, SHOP_SQL } from '../../testing/migrations.ts'
+import { Schema } from '../definitions/schema.ts'
 import { planVersion } from './plan-version.ts'
 import { parsePlannedVersion } from './planned-version.ts'
-import { Schema } from './schema.ts'
 
 // Tests the plan that `schema apply` makes of one migration. The gate is the commit that makes the new version active:
 // `expand` statements run before it and can be undone, and `contract` statements run after it. A freeze pauses all writes.

@@ -1,8 +1,8 @@
 import { tableKey } from '@meridian/topology'
+import { isCopied } from '../definitions/schema.ts'
+import type { Change } from '../definitions/schema.ts'
+import { all, as, Statement } from '../definitions/statement.ts'
 import type { Judged } from './judge-script.ts'
-import { isCopied } from './schema.ts'
-import type { Change } from './schema.ts'
-import { all, as, Statement } from './statement.ts'
 
 // Decides when each statement of a migration runs in `meridian schema apply`. The gate is the commit that makes the new
 // schema version active. Statements that can be undone run before it (expand), and the others after it (contract).

@@ -1,9 +1,9 @@
 import { makeVersion, NO_VERSION, pagesOf, schemaSubject, tablePages, tablesIn } from '@meridian/topology'
 import type { MadeVersion, Version, Versions } from '@meridian/topology'
+import { definitionOf, Schema } from '../definitions/schema.ts'
 import { addedSinceFreeze } from './added-columns.ts'
 import { parsePlannedVersion, PLAN_TEXT } from './planned-version.ts'
 import type { AppliedFile, PlannedVersion } from './planned-version.ts'
-import { definitionOf, Schema } from './schema.ts'
 
 // Converts schema versions to and from the form in which Meridian's control plane stores them, for the `meridian schema`
 // commands. A stored version names its parent and some texts, which are fetched by digest: the plan of its migration, the

@@ -1,9 +1,9 @@
 import type { ConstraintDefinition } from '@meridian/topology'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { isSame } from '../../setup/catalog.ts'
-import type { Schema, Table } from './schema.ts'
-import { withRenamed } from './statement.ts'
-import { foreignKeyText, withChanged } from './table-parts.ts'
+import type { Schema, Table } from '../definitions/schema.ts'
+import { withRenamed } from '../definitions/statement.ts'
+import { foreignKeyText, withChanged } from '../definitions/table-parts.ts'
 
 // Simulates DROP and RENAME on the migration planner's in-memory model of the schema. As in PostgreSQL, the change also
 // reaches indexes, constraints, and the foreign keys of other tables. No database is touched.

@@ -1,5 +1,5 @@
+import { lineAfter, Refusal } from '../definitions/problem.ts'
 import type { Script } from './folder.ts'
-import { lineAfter, Refusal } from './problem.ts'
 
 // Handles what migration tools add to plain SQL, so that `meridian schema apply` can read their folders: dbmate's up and down
 // sections, and Flyway's placeholders and per-script settings. A `Refusal` is an error in the user's file.

@@ -3,7 +3,7 @@ import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { directionOf, furthest, modulo } from '../../stored/sequence-layout.ts'
 import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
-import { interleave } from '../apply/target/sequences.ts'
+import { interleave } from '../interleave.ts'
 import { OWN_SEQUENCES } from './enter.ts'
 import type { Before } from './enter.ts'
 

@@ -1,7 +1,7 @@
 import type { QualifiedName } from '../../../db/quoting.ts'
+import type { Schema, Table } from '../../definitions/schema.ts'
+import type { Statement } from '../../definitions/statement.ts'
 import type { SqlStep } from '../planned-version.ts'
-import type { Schema, Table } from '../schema.ts'
-import type { Statement } from '../statement.ts'
 
 // The input and output of the rules by which `meridian schema plan` judges each statement of a migration. The running version
 // is the schema before the migration. The gate is the commit that makes the new version active: statements before it must be

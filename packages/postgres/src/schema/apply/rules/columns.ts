@@ -1,10 +1,10 @@
 import type { Node, RangeVar } from 'libpg-query'
 import { formatTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
-import { Refusal } from '../problem.ts'
-import type { Schema } from '../schema.ts'
-import { all, as, nameOf, qualified, strings } from '../statement.ts'
-import { columnOf } from '../table-parts.ts'
+import { Refusal } from '../../definitions/problem.ts'
+import type { Schema } from '../../definitions/schema.ts'
+import { all, as, nameOf, qualified, strings } from '../../definitions/statement.ts'
+import { columnOf } from '../../definitions/table-parts.ts'
 import type { Context } from './assessment.ts'
 
 // Lets `meridian schema plan` catch a misspelled column before any database runs the migration. Column names are checked

@@ -1,14 +1,14 @@
 import type { InsertStmt, RangeVar } from 'libpg-query'
 import { formatTable } from '../../../db/quoting.ts'
-import { Refusal } from '../problem.ts'
-import { isCopied, isSharded } from '../schema.ts'
-import type { Table } from '../schema.ts'
-import { all, as, nameOf, Statement } from '../statement.ts'
-import { isTime } from '../type-names.ts'
+import { Refusal } from '../../definitions/problem.ts'
+import { isCopied, isSharded } from '../../definitions/schema.ts'
+import type { Table } from '../../definitions/schema.ts'
+import { all, as, nameOf, Statement } from '../../definitions/statement.ts'
+import { isTime } from '../../definitions/type-names.ts'
+import type { Context, StatementAssessment } from './assessment.ts'
 import { checkReferencedRows } from './referenced-rows.ts'
 import { sameValues } from './sequences.ts'
 import { varyingIn } from './varying.ts'
-import type { Context, StatementAssessment } from './assessment.ts'
 
 /**
  * The rule of `meridian schema plan` for INSERT, UPDATE, DELETE, MERGE and TRUNCATE in a migration.

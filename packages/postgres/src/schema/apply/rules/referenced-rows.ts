@@ -1,10 +1,10 @@
 import type { Node, RangeVar } from 'libpg-query'
 import { formatTable } from '../../../db/quoting.ts'
 import { isSame } from '../../../setup/catalog.ts'
-import { Refusal } from '../problem.ts'
-import { isCopied } from '../schema.ts'
-import type { Schema, Table } from '../schema.ts'
-import { all, as } from '../statement.ts'
+import { Refusal } from '../../definitions/problem.ts'
+import { isCopied } from '../../definitions/schema.ts'
+import type { Schema, Table } from '../../definitions/schema.ts'
+import { all, as } from '../../definitions/statement.ts'
 import type { Context } from './assessment.ts'
 
 /** The columns that a write sets in existing rows, or `rows` if it removes some. */

@@ -1,10 +1,10 @@
 import type { KeyType } from '../../../db/keys.ts'
 import { formatTable } from '../../../db/quoting.ts'
-import type { Problem } from '../problem.ts'
-import { identityOf, isSharded } from '../schema.ts'
-import type { Schema, Table } from '../schema.ts'
-import { ident, tableIdent } from '../statement.ts'
-import { keyTypeOf } from '../type-names.ts'
+import type { Problem } from '../../definitions/problem.ts'
+import { identityOf, isSharded } from '../../definitions/schema.ts'
+import type { Schema, Table } from '../../definitions/schema.ts'
+import { ident, tableIdent } from '../../definitions/statement.ts'
+import { keyTypeOf } from '../../definitions/type-names.ts'
 
 // Lets `meridian schema plan` check that a table can still be distributed after a migration. A sharded table is published
 // with a row filter on its tenant column, so PostgreSQL would reject every update if the replica identity lacked that column.

@@ -1,5 +1,5 @@
-import { Refusal } from '../problem.ts'
-import { all, as } from '../statement.ts'
+import { Refusal } from '../../definitions/problem.ts'
+import { all, as } from '../../definitions/statement.ts'
 
 // Meridian keeps ids unique across regions by interleaving sequences: each database generates every 16th value, from its own
 // offset. The planner of `schema apply` uses these helpers to refuse migrations that would break that.

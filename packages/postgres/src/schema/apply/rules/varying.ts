@@ -1,4 +1,4 @@
-import { all, as, strings } from '../statement.ts'
+import { all, as, strings } from '../../definitions/statement.ts'
 
 // `meridian schema apply` runs a migration separately in each region's database, so `now()` or `random()` would store
 // different values in each. The planner uses this file to find such expressions, and refuses them.

@@ -1,12 +1,12 @@
 import type { Node, TypeName } from 'libpg-query'
 import { formatTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
-import { objectKey } from '../schema.ts'
-import type { ObjectKind } from '../schema.ts'
-import { all, as, nameOf, qualified, strings } from '../statement.ts'
-import { isBuiltIn } from '../type-names.ts'
-import { subjectOf } from './columns.ts'
+import { objectKey } from '../../definitions/schema.ts'
+import type { ObjectKind } from '../../definitions/schema.ts'
+import { all, as, nameOf, qualified, strings } from '../../definitions/statement.ts'
+import { isBuiltIn } from '../../definitions/type-names.ts'
 import type { Context, Warning } from './assessment.ts'
+import { subjectOf } from './columns.ts'
 
 // Warnings of `meridian schema plan`, which checks a migration against an in-memory schema and asks no database: names that
 // the planner does not know, and time literals that may not mean what their author intended.

@@ -3,13 +3,14 @@ import type { Database } from '../../../db/connection.ts'
 import { quoteTable } from '../../../db/quoting.ts'
 import { durably } from '../../../stored/durably.ts'
 import { withShortLockWait, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
+import { tableOwner } from '../../listed-tables.ts'
 import type { SqlStep } from '../planned-version.ts'
 import { retryOnLockTimeout } from './context.ts'
 import type { SchemaContext } from './context.ts'
 import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import { recordStep, setUndo } from './journal.ts'
 import type { NumberedStep, VersionEntry } from './journal.ts'
-import { at, readBefore, runAs, settle, tableOwner } from './statements.ts'
+import { at, readBefore, runAs, settle } from './statements.ts'
 
 // Runs and undoes the steps of a migration in one database while the application keeps writing. The agent, the process that
 // manages that database, calls this during `meridian schema apply`. Progress is recorded in `meridian.schema_step`, so that

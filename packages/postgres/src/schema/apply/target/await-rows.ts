@@ -1,8 +1,9 @@
 import { formatMs, MeridianError } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
+import { readSchemaStatus } from '../../status.ts'
+import type { SchemaStatus } from '../../status.ts'
 import type { SchemaContext } from './context.ts'
-import { PeerPoller, readSchemaStatus } from './peer-poller.ts'
-import type { SchemaStatus } from './peer-poller.ts'
+import { PeerPoller } from './peer-poller.ts'
 
 // Keeps `meridian schema apply` from reporting success for a migration that has stopped replication. For example, a new CHECK
 // at a standby may reject a row that the row's owner has already committed.

@@ -5,8 +5,8 @@ import type { Database } from '../../../db/connection.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { Holders, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
 import type { AgentLimits } from '../../../streams/plan/step.ts'
+import type { TableDigests } from '../../drift.ts'
 import type { PlannedVersion } from '../planned-version.ts'
-import type { TableDigests } from './drift.ts'
 
 const POLL_EVERY_MS = 100
 
@@ -44,6 +44,9 @@ export interface SchemaContext {
   /** Describes the backend that last blocked a statement of `db` during the activity last reported by `note`. */
   readonly blocker: () => string | undefined
 }
+
+/** This database's offset in sequences: its index among the sorted names of all databases. */
+export const offsetOf = ({ self, peers }: SchemaContext): number => [self, ...peers].toSorted().indexOf(self)
 
 /**
  * Retries `attempt` while it fails to get a lock on `tables`. DDL that waits for a lock blocks the queries behind it, so no

@@ -2,7 +2,7 @@ import type { NodeId } from '@meridian/topology'
 import { markOf, ownMark, subscriptionOf } from '../../../stored/state-queries.ts'
 import type { DatabaseState, Stream } from '../../../stored/state.ts'
 import { copiesOn, ownOwnerships } from '../../../streams/plan/copy-index.ts'
-import type { SchemaStatus } from './peer-poller.ts'
+import type { SchemaStatus } from '../../status.ts'
 
 // The conditions for each phase of a freeze: a pause of all writes, in which all databases run the same DDL. Without it, one
 // database could drop a column while rows with that column are still being replicated to it, and its apply worker would fail.

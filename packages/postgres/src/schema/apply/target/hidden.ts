@@ -90,12 +90,3 @@ export function readHidden(db: Database): Promise<Hidden[]> {
 
 export const dropGuardsSql = (table: Hidden): string[] =>
   table.numbers.map((number) => `drop trigger if exists ${guardName(number)} on ${quoteTable(table)}`)
-
-/**
- * SQL that removes the entries of dropped columns and tables, also from `meridian.listed_table`, the list of the tables that
- * Meridian manages. A whole table exists if its system column `ctid` does, whose attribute number is -1.
- */
-export const FORGET_DROPPED = `
-delete from meridian.hidden where not exists (
-  select from pg_attribute where attrelid = relation and attnum = case number when 0 then -1 else number end and not attisdropped);
-delete from meridian.listed_table where not exists (select from pg_class where oid = relation)`

@@ -13,11 +13,11 @@ import { streamClaims } from '../../../setup/install/claims.ts'
 import { fenceSteps } from '../../../setup/install/install.ts'
 import { readInstallation } from '../../../stored/installation.ts'
 import { withShortLockWait } from '../../../stored/table-locks.ts'
-import { retryOnLockTimeout } from './context.ts'
+import { interleave, sequenceOids } from '../../interleave.ts'
+import { offsetOf, retryOnLockTimeout } from './context.ts'
 import type { SchemaContext } from './context.ts'
 import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import type { Hidden } from './hidden.ts'
-import { interleave, offsetOf, sequenceOids } from './sequences.ts'
 
 // Brings the columns and tables that a migration has added into use. `meridian schema apply` keeps them hidden (unpublished,
 // and closed to writes) until the schema version is active. Then the agent that manages each database calls `reveal`.

@@ -7,12 +7,13 @@ import { formatTable, quoteName, quoteTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../../../stored/table-locks.ts'
 import { isUnconverted } from '../../../stored/upgrade/old-state.ts'
+import { differing, tableDigests } from '../../drift.ts'
+import { tableOwner } from '../../listed-tables.ts'
 import type { SchemaContext, Version } from './context.ts'
-import { differing, tableDigests } from './drift.ts'
 import { readJournal, stepsLeft } from './journal.ts'
 import type { NumberedStep } from './journal.ts'
 import { assertHarmless, readShapes } from './shape.ts'
-import { at, runAs, tableOwner } from './statements.ts'
+import { at, runAs } from './statements.ts'
 
 // The check that each database's agent runs before `meridian schema apply` changes anything, so that a migration does not
 // fail halfway through the regions. It looks for drift (table definitions that were changed by hand, or differ from another

@@ -13,8 +13,8 @@ import { Session } from '../../../streams/session.ts'
 import { publish } from '../../../streams/steps/publications.ts'
 import { startPostgres } from '../../../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../../../testing/index.ts'
+import { tableDigests } from '../../drift.ts'
 import type { PlannedStep, SqlStep } from '../planned-version.ts'
-import { tableDigests } from './drift.ts'
 import { SchemaTarget } from './schema-target.ts'
 
 // Tests how an agent applies schema versions to one real database. The plans bypass the planner, because the agent must be

@@ -1,14 +1,16 @@
 import { codeOf, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
-import { rows, value } from '../../../db/connection.ts'
+import { rows } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { quoteName, quoteTable } from '../../../db/quoting.ts'
 import { truncateTriggerSql } from '../../../stored/fence/fence-sql.ts'
 import { ACCEPT_CHANGES } from '../../../stored/sql/changes-sql.ts'
 import { isLockFailure } from '../../../stored/table-locks.ts'
+import { interleave, sequenceOids } from '../../interleave.ts'
+import { FORGET_DROPPED, tableOwner } from '../../listed-tables.ts'
 import type { NewTable, SqlStep } from '../planned-version.ts'
+import { offsetOf } from './context.ts'
 import type { SchemaContext } from './context.ts'
-import { FORGET_DROPPED, hideColumnsSql, hideTableSql, republishSql } from './hidden.ts'
-import { interleave, offsetOf, sequenceOids } from './sequences.ts'
+import { hideColumnsSql, hideTableSql, republishSql } from './hidden.ts'
 import { addedColumns, assertHarmless, readShapes } from './shape.ts'
 import type { Moment, TableShape } from './shape.ts'
 
@@ -20,16 +22,6 @@ import type { Moment, TableShape } from './shape.ts'
 
 /** The notices of `IF NOT EXISTS`: a table, column, schema or other object was there before. */
 const SKIPPED = new Set(['42P07', '42701', '42P06', '42710'])
-
-/** Returns the role that owns most replicated tables. Migrations run as that role, so that its default privileges apply. */
-export async function tableOwner(db: Database): Promise<string> {
-  const owner = await value<string>(
-    db,
-    `select coalesce(mode() within group (order by pg_get_userbyid(relowner)), current_user)
-     from meridian.listed_table join pg_class on oid = relation where tenant_column is not null and relnamespace <> 'meridian'::regnamespace`,
-  )
-  return owner ?? ''
-}
 
 /**
  * Runs statements of a migration as `role`. They carry a fencing token that is valid for no tenant, so the fence refuses any

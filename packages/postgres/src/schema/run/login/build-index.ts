@@ -1,7 +1,7 @@
 import { MeridianError } from '@meridian/topology'
 import { quoteText } from '../../../db/quoting.ts'
 import { newId } from '../../../stored/names.ts'
-import { as } from '../../apply/statement.ts'
+import { as } from '../../definitions/statement.ts'
 import { dropNewIndexes, settingsSql } from '../journal.ts'
 import type { IndexJournal, TransactionJournal } from '../journal.ts'
 import {

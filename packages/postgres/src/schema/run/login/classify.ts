@@ -1,7 +1,7 @@
 import { parseSync } from 'libpg-query'
 import type { Node, RangeVar } from 'libpg-query'
-import { all, as, strings } from '../../apply/statement.ts'
-import type { Kind } from '../../apply/statement.ts'
+import { all, as, strings } from '../../definitions/statement.ts'
+import type { Kind } from '../../definitions/statement.ts'
 import { addsPresentTime, commandsOf } from './rewrite.ts'
 
 // Classifies a migration tool's statements for `meridian schema run`, from their parse trees. A read goes only to the lead,

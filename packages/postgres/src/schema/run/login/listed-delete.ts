@@ -1,5 +1,5 @@
 import { quoteName, quoteText } from '../../../db/quoting.ts'
-import { all, as, strings } from '../../apply/statement.ts'
+import { all, as, strings } from '../../definitions/statement.ts'
 import type { Parsed } from './classify.ts'
 
 const DELETE_FROM = /^\s*delete\s+from\b/i

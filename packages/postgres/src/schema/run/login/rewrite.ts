@@ -1,7 +1,7 @@
 import type { AlterTableCmd, ColumnDef, Node, RangeVar } from 'libpg-query'
 import { quoteName, quoteText } from '../../../db/quoting.ts'
 import { OUR_COLUMN } from '../../../stored/sql/child-sql.ts'
-import { all, as, Statement, strings } from '../../apply/statement.ts'
+import { all, as, Statement, strings } from '../../definitions/statement.ts'
 import { unfenceSql } from '../settle.ts'
 import type { Parsed } from './classify.ts'
 

@@ -1,5 +1,5 @@
 import type { Node } from 'libpg-query'
-import { as } from '../../apply/statement.ts'
+import { as } from '../../definitions/statement.ts'
 import { classify } from './classify.ts'
 import type { Classified, Parsed } from './classify.ts'
 

@@ -2,7 +2,7 @@ import { codeOf, counted, isMeridianError, MeridianError, messageOf } from '@mer
 import type { RangeVar } from 'libpg-query'
 import { quoteText } from '../../../db/quoting.ts'
 import { reasonDetail } from '../../../db/refusal-text.ts'
-import { all, as } from '../../apply/statement.ts'
+import { all, as } from '../../definitions/statement.ts'
 import { settingsSql } from '../journal.ts'
 import type { TransactionJournal } from '../journal.ts'
 import { errorIn, wireMessage, queryOf } from '../wire.ts'

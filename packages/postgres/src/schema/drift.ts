@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
 import { firstOf } from '@meridian/topology'
-import type { DatabaseAddress } from '../../../db/address.ts'
-import { rows, value, withDatabase } from '../../../db/connection.ts'
-import type { Database } from '../../../db/connection.ts'
-import { formatTable } from '../../../db/quoting.ts'
-import type { QualifiedName } from '../../../db/quoting.ts'
+import type { DatabaseAddress } from '../db/address.ts'
+import { rows, value, withDatabase } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { formatTable } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
 
 // Detects drift: table definitions that were changed outside Meridian's migrations, or that differ between regions. Each
 // completed schema version stores a digest of every managed table in `meridian.schema`, and the digests are compared before

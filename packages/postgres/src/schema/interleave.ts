@@ -1,21 +1,17 @@
 import { MeridianError } from '@meridian/topology'
-import { rows, value } from '../../../db/connection.ts'
-import type { Database } from '../../../db/connection.ts'
-import { quoteTable, quoteText } from '../../../db/quoting.ts'
-import type { QualifiedName } from '../../../db/quoting.ts'
-import { readRelations } from '../../../setup/catalog.ts'
-import { blockSizeOf, furthest, interleavedStep, interleaveSql, valuesLeft } from '../../../stored/sequence-layout.ts'
-import { SEQUENCE_STEP, WATCHED_SEQUENCES } from '../../../stored/sql/sequence-sql.ts'
-import type { SchemaContext } from './context.ts'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { quoteTable, quoteText } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import { readRelations } from '../setup/catalog.ts'
+import { blockSizeOf, furthest, interleavedStep, interleaveSql, valuesLeft } from '../stored/sequence-layout.ts'
+import { SEQUENCE_STEP, WATCHED_SEQUENCES } from '../stored/sql/sequence-sql.ts'
 
 // Keeps the sequences that a migration brings into use from generating the same id in two regions. Sequences are interleaved:
 // each database generates every 16th value from its own offset, such as 16, 32, ... in one and 17, 33, ... in the next.
 //
 // A sequence gets its offset once, in the transaction that creates it or first gives it to a replicated table. Whether the
 // sequence has been used must not matter, because that differs from one database to the next.
-
-/** This database's offset: its index among the sorted names of all databases. */
-export const offsetOf = ({ self, peers }: SchemaContext): number => [self, ...peers].toSorted().indexOf(self)
 
 export async function sequenceOids(db: Database): Promise<number[]> {
   return (await value<number[]>(db, 'select array_agg(seqrelid) from pg_sequence')) ?? []

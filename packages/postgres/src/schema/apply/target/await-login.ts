@@ -1,8 +1,8 @@
 import { MeridianError } from '@meridian/topology'
-import { value } from '../../db/connection.ts'
-import type { SchemaContext, Version } from '../apply/target/context.ts'
-import { digestOfTables, tableDigests } from '../apply/target/drift.ts'
-import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from './record.ts'
+import { value } from '../../../db/connection.ts'
+import { digestOfTables, tableDigests } from '../../drift.ts'
+import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from '../../run/record.ts'
+import type { SchemaContext, Version } from './context.ts'
 
 // Keeps the two ways of changing a schema from interfering. `meridian schema run` gives a migration tool an endpoint, the
 // migration login, which runs the tool's transactions directly in all databases. A rollout has each database's agent (its
