@@ -1,4 +1,4 @@
-import { formatDuration } from './duration.ts'
+import { formatDuration } from '@meridian/topology'
 
 /** Has `PLACE.env` and `PLACE.key` for each place of backups. Only servers read it. */
 export const BACKUP_SECRETS_FOLDER = '/etc/meridian/backup-places'

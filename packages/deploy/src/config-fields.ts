@@ -5,16 +5,16 @@ import {
   labelsComplaint,
   MeridianError,
   nodeId,
+  parseDuration,
   poolName,
+  quoted,
   regionComplaint,
   regionId,
   zoneId,
-  quoted,
 } from '@meridian/topology'
 import { z } from 'zod'
 import { parseByteSize } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
-import { parseDuration } from './duration.ts'
 import { certificateName } from './tls-folder.ts'
 import type { ProxySettings } from './topology.ts'
 

@@ -18,7 +18,6 @@ export {
 } from './shared-settings.ts'
 export type { SettingDifference, SettingName } from './shared-settings.ts'
 export { BACKUP_SECRETS_FOLDER, scheduleTexts } from './backup-places.ts'
-export { formatDuration, parseDuration } from './duration.ts'
 export { dialHost, hostPort, splitHostPort } from './host.ts'
 export {
   BASE_PORT_MAX,

@@ -1,8 +1,8 @@
 import { PLACEMENT_DEFAULTS } from '@meridian/tax'
 import type { Objective } from '@meridian/tax'
+import { formatDuration } from '@meridian/topology'
 import { z } from 'zod'
 import { durationField, regionIdField } from './config-fields.ts'
-import { formatDuration } from './duration.ts'
 
 /**
  * Where the leader of G should be and when a move is worth it. All servers must agree, because any may become the

@@ -1,6 +1,5 @@
-import { MeridianError } from '@meridian/topology'
+import { formatDuration, MeridianError, parseDuration } from '@meridian/topology'
 import type { SettingsRecord, SharedSettings } from '@meridian/topology'
-import { formatDuration, parseDuration } from './duration.ts'
 import type { ProcessConfig } from './process-config.ts'
 import { moratoriumComplaint } from './timing.ts'
 

@@ -1,6 +1,6 @@
+import { formatDuration } from '@meridian/topology'
 import { z } from 'zod'
 import { durationField } from './config-fields.ts'
-import { formatDuration } from './duration.ts'
 
 /**
  * Durations in ms. The leases here are only the first values of a new cluster: processes use the record in the global tier (see

@@ -1,5 +1,4 @@
-import { isLoopback, MeridianError } from '@meridian/topology'
-import { formatDuration } from './duration.ts'
+import { formatDuration, isLoopback, MeridianError } from '@meridian/topology'
 import { leaderComplaint } from './leader-settings.ts'
 import { machinesOf } from './machines.ts'
 import type { Topology, TopologyRegion } from './topology.ts'

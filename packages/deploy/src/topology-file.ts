@@ -1,7 +1,7 @@
 import { globSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { readFileUpTo } from '@meridian/loop'
-import { DISPLAY_NAME_CHARS_MAX, MeridianError, NODE_CAPACITY_MAX, typedText } from '@meridian/topology'
+import { DISPLAY_NAME_CHARS_MAX, formatDuration, MeridianError, NODE_CAPACITY_MAX, typedText } from '@meridian/topology'
 import { z } from 'zod'
 import { callRatesField } from './call-rates.ts'
 import {
@@ -16,7 +16,6 @@ import {
   tlsFolderField,
   zoneIdField,
 } from './config-fields.ts'
-import { formatDuration } from './duration.ts'
 import { DEFAULT_LEADER_SETTINGS, leaderField } from './leader-settings.ts'
 import { BASE_PORT_MAX, BASE_PORT_MIN, ETCD_MEMBERS_MAX, NODES_MAX, SERVERS_MAX, SLOTS_MAX } from './ports.ts'
 import { DEFAULT_TIMING, moratoriumComplaint, timingField } from './timing.ts'

@@ -6,11 +6,12 @@ import {
   counted,
   ETCD_ROOT,
   FIRST_OPERATOR,
+  formatDuration,
   MeridianError,
   messageOf,
+  parseDuration,
   parseIdentity,
 } from '@meridian/topology'
-import { formatDuration, parseDuration } from '../duration.ts'
 import { readIfThere } from '../rendered-folder.ts'
 import type { Topology } from '../topology.ts'
 import { readConfig } from '../topology-file.ts'

@@ -1,5 +1,5 @@
 import { greatCircleKm, placeOf } from '@meridian/tax'
-import { formatDuration } from '../duration.ts'
+import { formatDuration } from '@meridian/topology'
 import { hostPort } from '../host.ts'
 import { leaderYaml } from '../leader-settings.ts'
 import { hostFor, machinesOf } from '../machines.ts'

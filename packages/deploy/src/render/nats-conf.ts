@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { TLS_FILES } from '@meridian/loop'
-import { formatDuration } from '../duration.ts'
+import { formatDuration } from '@meridian/topology'
 import { natsAccess } from '../certs/nats-access.ts'
 import { hostPort } from '../host.ts'
 import { hostFor, loopbackOf, machinesOf, nearestFirst } from '../machines.ts'

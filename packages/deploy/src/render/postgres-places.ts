@@ -1,4 +1,4 @@
-import { formatDuration } from '../duration.ts'
+import { formatDuration } from '@meridian/topology'
 import { hostPort } from '../host.ts'
 import { machinesOf } from '../machines.ts'
 import type { Machine } from '../machines.ts'

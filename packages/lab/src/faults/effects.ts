@@ -1,6 +1,5 @@
 import type { LabFault, Link, ProcessKind, Processes } from '@meridian/drill/faults/fault'
-import { formatDuration } from '@meridian/deploy'
-import { MeridianError } from '@meridian/topology'
+import { formatDuration, MeridianError } from '@meridian/topology'
 import type { Impairment } from '../link-plan.ts'
 
 export type LinkFault = Extract<LabFault, { kind: 'cut' | 'flap' | 'delay' }>

@@ -1,6 +1,6 @@
-import { formatDuration, parseDuration } from '@meridian/deploy'
 import type { BackupPlaceRecord, BackupScheduleRecord, JobRecord } from '@meridian/global'
 import type { SetBackupScheduleRequest } from '@meridian/protocol'
+import { formatDuration, parseDuration } from '@meridian/topology'
 import { badField } from '../request-fields.ts'
 
 const [MINUTE_MS, HOUR_MS] = [60_000, 3_600_000]

@@ -1,7 +1,6 @@
 import type { Rollout } from '@meridian/protocol'
+import { formatSeconds } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
-
-const durationText = (ms: number): string => (ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`)
 
 export function toWireRollout(record: SubjectRecord): Rollout {
   const {
@@ -38,8 +37,8 @@ export function toWireRollout(record: SubjectRecord): Rollout {
     operation,
     checkOnly: rules.checkOnly,
     policy: {
-      soak: durationText(rules.soakMs),
-      patience: durationText(rules.patienceMs),
+      soak: formatSeconds(rules.soakMs),
+      patience: formatSeconds(rules.patienceMs),
       maxFailurePercent: rules.failuresPerMillion / 10_000,
       autoRollback: rules.autoRollback,
       regions: [...rules.regions],

@@ -6,6 +6,7 @@ import {
   decideOwnership,
   EMPTY_KEY,
   formatPlace,
+  formatSeconds,
   lastAtOrBelow,
   maxLagOf,
   mayVanish,
@@ -444,4 +445,4 @@ const regionsNamedBy = ({
   demandRegions = [],
 }: RangeDescriptor): RegionId[] => [...residency, ...keyspaceResidency, ...spares, ...demandRegions]
 
-export const durationText = (ms: number): string => (ms === 0 ? 'none' : ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`)
+const durationText = (ms: number): string => (ms === 0 ? 'none' : formatSeconds(ms))

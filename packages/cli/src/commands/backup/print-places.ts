@@ -6,7 +6,6 @@ import { wrapText } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
 
 const LABEL_WIDTH = 12
-const HOUR_MS = 3_600_000
 
 export function backupPlaceJson({ schedule, lastGood, lastJob, ...place }: BackupPlace) {
   return {
@@ -20,10 +19,7 @@ export function backupPlaceJson({ schedule, lastGood, lastJob, ...place }: Backu
 const scheduleText = ({ every, at, keep, maxAge, next }: BackupSchedule): string =>
   `every ${every} from ${at} UTC, keeps ${keep}, overdue after ${maxAge}; next ${next}`
 
-function ageText(time: string, wallMs: number): string {
-  const ms = Math.max(0, wallMs - Date.parse(time))
-  return ms < 2 * HOUR_MS ? formatMs(ms) : `${(ms / HOUR_MS).toFixed(1)} h`
-}
+const ageText = (time: string, wallMs: number): string => formatMs(Math.max(0, wallMs - Date.parse(time)))
 
 export function backupPlaceLines(record: BackupPlace, wallMs: number, { width, paint }: Layout): string[] {
   const { place, url, region, encrypted, leaveOutRestricted, schedule, lastGood: good, lastJob: job, overdue } = record

@@ -1,6 +1,6 @@
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
-import { clientName, MeridianError } from '@meridian/topology'
+import { clientName, MeridianError, parseDuration } from '@meridian/topology'
 import type { Command } from 'commander'
 import { withExamples } from '../../program/command-help.ts'
 import { CERTS, REGIONS } from '../../paths.ts'
@@ -80,7 +80,7 @@ function addIssue(certs: Command): void {
     .option('--topology <file>', 'the topology file', join(REGIONS, 'topology.yaml'))
     .action(async (region: string | undefined, options: Options, self: Command) => {
       const context = contextOf(self)
-      const { loadTopology, parseDuration, regionFolderName, regionOf } = await import('@meridian/deploy')
+      const { loadTopology, regionFolderName, regionOf } = await import('@meridian/deploy')
       const { issueCerts, issueClient } = await import('@meridian/deploy/certs')
       checkIssueOptions(region, options)
       const topology = await loadTopology(options.topology)

@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { EXIT_CODES } from '@meridian/protocol'
 import type { SettingName } from '@meridian/deploy'
+import { formatDuration } from '@meridian/topology'
 import type { Command } from 'commander'
 import { connect } from '../../connection/connection.ts'
 import { contextOf } from '../../program/program.ts'
@@ -36,7 +37,7 @@ function addShow(config: Command): void {
     )
     .action(async (_: unknown, self: Command) => {
       const context = contextOf(self)
-      const { SETTING_NAMES, settingText, formatDuration } = await import('@meridian/deploy')
+      const { SETTING_NAMES, settingText } = await import('@meridian/deploy')
       await using connection = await connect(context, { need: 'nothing' })
       const { settings, revision, earlier, leases } = await connection.client.operations.settings(call(context))
       const drills = await drillsAllowed(context, connection)

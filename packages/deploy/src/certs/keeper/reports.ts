@@ -1,8 +1,8 @@
 /** What the keepers of the other machines tell the first one each time they call. */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { formatDuration } from '@meridian/topology'
 import { z } from 'zod'
-import { formatDuration } from '../../duration.ts'
 import { visibleText } from '../../visible-text.ts'
 import { invalid } from '../credential-files.ts'
 import { readJson, readRoots, readRoster, sha256, writeJson } from './roster.ts'
