@@ -12,6 +12,7 @@ import { basename, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
 
+import { inParallel } from '../../packages/loop/src/in-parallel.ts'
 import { messageOf } from '../../packages/topology/src/errors.ts'
 
 const MODELS = join(import.meta.dirname, '..', '..', 'chaos', 'models')
@@ -169,14 +170,11 @@ async function main(): Promise<number> {
   const runs = (await Promise.all((wanted ?? models).map((model) => runsOf(model, wide)))).flat()
   const queue = runs.toSorted((a, b) => Number(a.mutant !== undefined) - Number(b.mutant !== undefined))
   const verdicts: RunResult[] = []
-  const work = async (): Promise<void> => {
-    for (let run = queue.shift(); run !== undefined; run = queue.shift()) {
-      const verdict = await check(run, spin)
-      verdicts.push(verdict)
-      if (values.json !== true) print(verdict)
-    }
-  }
-  await Promise.all(Array.from({ length: wide ? 1 : RUNS_AT_ONCE }, work))
+  await inParallel(queue, { concurrentMax: wide ? 1 : RUNS_AT_ONCE }, async (run) => {
+    const verdict = await check(run, spin)
+    verdicts.push(verdict)
+    if (values.json !== true) print(verdict)
+  })
   if (values.json === true) process.stdout.write(`${JSON.stringify({ verdicts }, undefined, 2)}\n`)
   return verdicts.length > 0 && verdicts.every((verdict) => verdict.expected) ? 0 : 1
 }

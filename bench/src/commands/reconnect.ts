@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { REGIONS, wholeNumber } from '@meridian/cli'
 import { loadTopology } from '@meridian/deploy'
 import { initCerts, issueClient, LOOPBACK_HOSTS } from '@meridian/deploy/certs'
-import { silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
+import { inParallel, silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
 import { GrpcChannel, isServing, limitConnects } from '@meridian/rpc'
 import type { Channel } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
@@ -92,11 +92,7 @@ function cpuMs(server: Server): Promise<number> {
 }
 
 async function allAnswered(channels: readonly Channel[], signal: AbortSignal): Promise<void> {
-  const left = channels.values()
-  const one = async (): Promise<void> => {
-    for (const channel of left) await answered(channel, signal)
-  }
-  await Promise.all(Array.from({ length: AT_ONCE }, one))
+  await inParallel(channels, { concurrentMax: AT_ONCE }, (channel) => answered(channel, signal))
 }
 
 async function answered(channel: Channel, signal: AbortSignal): Promise<void> {

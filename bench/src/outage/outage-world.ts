@@ -5,7 +5,7 @@ import { waitUntil } from '@meridian/drill/wait-until'
 import { openNatsBus } from '@meridian/feed/nats'
 import { globalLeader, startWorld } from '@meridian/lab'
 import type { World, WorldBinaries, WorldPostgres, WorldProgress, WorldRegion } from '@meridian/lab'
-import { readFileUpTo, silentLogger } from '@meridian/loop'
+import { inParallel, readFileUpTo, silentLogger } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { EMPTY_KEY, keyOfText, keyspaceName, MeridianError, operationId, regionId } from '@meridian/topology'
 import type { Key, OperationId, RegionId } from '@meridian/topology'
@@ -156,19 +156,14 @@ export class OutageWorld implements AsyncDisposable {
       await this.#once('split', (id) => control.split(id, KEYSPACE, some, [], { signal }))
       progress(`${some.at(-1)}: split`)
     }
-    const waiting = chunks(starts)
-    const open = async (): Promise<void> => {
-      const some = waiting.shift()
-      if (some === undefined) return
+    await inParallel(chunks(starts), { concurrentMax: OPENINGS_CONCURRENT }, async (some) => {
       const openings = some.map((start) => ({
         start,
         shardBounds: Array.from({ length: shards - 1 }, (_, i) => shardStart(start, i + 1)),
       }))
       await this.#once('open', (id) => control.open(id, KEYSPACE, openings, { signal }))
       progress(`${some.at(-1)}: open`)
-      await open()
-    }
-    await Promise.all(Array.from({ length: OPENINGS_CONCURRENT }, open))
+    })
   }
 
   #once<T>(what: string, call: (id: OperationId) => Promise<T>): Promise<T> {

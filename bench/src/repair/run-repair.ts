@@ -3,6 +3,7 @@ import type { MeridianClient } from '@meridian/client'
 import { waitUntil } from '@meridian/drill/wait-until'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
 import type { WorldNode } from '@meridian/lab'
+import { inParallel } from '@meridian/loop'
 import { NodeOperationServiceDefinition } from '@meridian/protocol'
 import { MeridianError, nodeId, regionId } from '@meridian/topology'
 import type { Key, RegionId, Shard } from '@meridian/topology'
@@ -97,22 +98,18 @@ class RepairRun {
     const bytes = (megabytes * 1e6) / this.slots.length
     const values = Math.ceil(bytes / VALUE_BYTES_MAX)
     const value = randomBytes(Math.ceil(bytes / values))
-    const waiting = this.slots.values()
-    const load = async (): Promise<void> => {
-      for (const slot of waiting) {
-        const writes = Array.from({ length: values }, (_, at) => ({ key: this.#key(slot, `v${at}`), value }))
-        while (writes.length > 0) {
-          const outcomes = await this.#client.write(KEYSPACE, writes.splice(0, VALUES_PER_WRITE), {
-            timeoutMs: 120_000,
-            signal,
-          })
-          if (outcomes.some(({ status }) => status !== 'ok'))
-            throw new MeridianError('UNAVAILABLE', 'the data could not be written: try fewer --megabytes')
-        }
-        if ((slot + 1) % 200 === 0) progress(`${slot + 1} of ${this.slots.length} shards written`)
+    await inParallel(this.slots, { concurrentMax: LOADERS }, async (slot) => {
+      const writes = Array.from({ length: values }, (_, at) => ({ key: this.#key(slot, `v${at}`), value }))
+      while (writes.length > 0) {
+        const outcomes = await this.#client.write(KEYSPACE, writes.splice(0, VALUES_PER_WRITE), {
+          timeoutMs: 120_000,
+          signal,
+        })
+        if (outcomes.some(({ status }) => status !== 'ok'))
+          throw new MeridianError('UNAVAILABLE', 'the data could not be written: try fewer --megabytes')
       }
-    }
-    await Promise.all(Array.from({ length: LOADERS }, load))
+      if ((slot + 1) % 200 === 0) progress(`${slot + 1} of ${this.slots.length} shards written`)
+    })
   }
 
   /** Kills the node, and waits until its replicas are replaced. */

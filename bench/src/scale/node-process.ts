@@ -3,7 +3,7 @@ import { subscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { readPems, silentLogger, TlsIdentity } from '@meridian/loop'
+import { inParallel, readPems, silentLogger, TlsIdentity } from '@meridian/loop'
 import { limitConnects } from '@meridian/rpc'
 import { countBuffersAsHeap } from '@meridian/server'
 import type { DatalessNode } from './dataless-node.ts'
@@ -51,23 +51,17 @@ const commands = {
     }
   },
   /** Resolves when each node has had a lease. */
-  start: async (): Promise<void> => {
-    const waiting = nodes.values()
-    const startSome = async (): Promise<void> => {
-      for (const node of waiting) for (await node.start(); !isServed(node);) await sleep(LOOK_EVERY_MS)
-    }
-    await Promise.all(Array.from({ length: STARTING_MAX }, startSome))
-  },
+  start: (): Promise<void> =>
+    inParallel(nodes, { concurrentMax: STARTING_MAX }, async (node) => {
+      for (await node.start(); !isServed(node);) await sleep(LOOK_EVERY_MS)
+    }),
   /** Keeps the light nodes from connecting. */
   hold: (): void => nodes.forEach((node) => node instanceof LightNode && held.add(node.id)),
   /** Lets them connect, some at a time. Resolves when each has had its shards and a lease. */
-  release: async (): Promise<void> => {
-    const waiting = nodes.values()
-    const releaseSome = async (): Promise<void> => {
-      for (const node of waiting) for (held.delete(node.id); !isServed(node);) await sleep(4 * LOOK_EVERY_MS)
-    }
-    await Promise.all(Array.from({ length: RELEASED_MAX }, releaseSome))
-  },
+  release: (): Promise<void> =>
+    inParallel(nodes, { concurrentMax: RELEASED_MAX }, async (node) => {
+      for (held.delete(node.id); !isServed(node);) await sleep(4 * LOOK_EVERY_MS)
+    }),
   /** Breaks all TCP connections of this process, and each new one, until it is called with false. */
   cut: (isOn: boolean): void => {
     isCut = isOn

@@ -5,7 +5,6 @@ import { messageOf } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { ACT_NAMES, actsToPlay, storyOf } from './acts.ts'
 import { DeafBus } from './deaf-bus.ts'
-import { inParallel } from './in-parallel.ts'
 import { sampleOf, seededRandom } from '@meridian/drill/workload/seeded-random'
 import { PATIENCE_MS, untilDone, waitUntil } from '@meridian/drill/wait-until'
 
@@ -88,35 +87,6 @@ describe('a wait', () => {
     const ended = untilDone({ clock, signal: new AbortController().signal }, 'Godot', work).catch(messageOf)
     for (let ms = 0; ms <= PATIENCE_MS + 1000; ms += 1000) await clock.advance(1000)
     expect(await ended).toBe(outcome)
-  })
-})
-
-describe('work in parallel', () => {
-  const never = new AbortController().signal
-
-  it('is done once for each item, with a limited number at a time', async () => {
-    const done: number[] = []
-    let [running, most] = [0, 0]
-    await inParallel([1, 2, 3, 4, 5, 6, 7], 3, never, async (item) => {
-      running += 1
-      most = Math.max(most, running)
-      await Promise.resolve()
-      running -= 1
-      done.push(item)
-    })
-    expect(done.toSorted((a, b) => a - b)).toEqual([1, 2, 3, 4, 5, 6, 7])
-    expect(most).toBe(3)
-  })
-
-  it('ends with the first error, after the running work has ended', async () => {
-    const begun: number[] = []
-    const work = inParallel([1, 2, 3, 4, 5, 6], 2, never, async (item) => {
-      begun.push(item)
-      await Promise.resolve()
-      if (item === 2) throw new Error('two')
-    })
-    await expect(work).rejects.toThrow('two')
-    expect(begun.length).toBeLessThan(6)
   })
 })
 

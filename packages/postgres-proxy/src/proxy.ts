@@ -10,7 +10,7 @@ import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
-import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
+import { inParallel, LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import type { SeenStatements } from '@meridian/postgres/forecast'
@@ -375,15 +375,7 @@ export class PostgresProxy implements AsyncDisposable {
     this.#prepareSoon()
     if (this.#isReviewing) return
     this.#isReviewing = true
-    // The workers share one iterator, so each session is reviewed once.
-    const sessions = this.#sessions.values()
-    const work = async (): Promise<void> => {
-      for (const session of sessions) {
-        const moving = session.review()
-        if (moving !== undefined) await moving
-      }
-    }
-    await Promise.all(Array.from({ length: REVIEWS_AT_ONCE }, work))
+    await inParallel(this.#sessions, { concurrentMax: REVIEWS_AT_ONCE }, (session) => session.review())
     this.#isReviewing = false
   }
 }

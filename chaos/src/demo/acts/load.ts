@@ -1,6 +1,7 @@
 import { distributionOf } from '@meridian/bench'
 import { valueMark } from '@meridian/history'
 import { globalLeader } from '@meridian/lab'
+import { inParallel } from '@meridian/loop'
 import { formatKey, isMeridianError, MeridianError } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { countryInterval, placeKey, placeValue } from '../../cities/place.ts'
@@ -12,7 +13,6 @@ import { formatTable } from '../../report/table.ts'
 import { balance } from '../balance.ts'
 import { clientIn } from '../demo-context.ts'
 import type { Act, DemoContext, Figures } from '../demo-context.ts'
-import { inParallel } from '../in-parallel.ts'
 import { sampleOf } from '@meridian/drill/workload/seeded-random'
 import { placesByShard } from '../shards.ts'
 import { untilKnown } from '@meridian/drill/wait-until'
@@ -184,7 +184,7 @@ async function loadPlaces(context: DemoContext): Promise<Figures> {
     clients.map(async (own, at) => {
       const other = clients[(at + 1) % clients.length] ?? own
       const queue = plan.filter(({ region }) => region === own.region.id).flatMap(batchesOf)
-      await inParallel(queue, BATCHES_CONCURRENT_MAX, signal, async ({ places }, i) => {
+      await inParallel(queue.entries(), { concurrentMax: BATCHES_CONCURRENT_MAX, signal }, async ([i, { places }]) => {
         const remote = i % REMOTE_EVERY === REMOTE_EVERY - 1
         const writes = places.map((place) => ({ key: placeKey(place), value: placeValue(place) }))
         const sentMs = clock.nowMs()
@@ -228,7 +228,8 @@ async function readSample(context: DemoContext): Promise<Figures> {
   const tookMs: number[] = []
   let equal = 0
   const begunMs = clock.nowMs()
-  await inParallel(sample, READS_CONCURRENT_MAX * context.clients.length, signal, async ({ region, place }) => {
+  const concurrentMax = READS_CONCURRENT_MAX * context.clients.length
+  await inParallel(sample, { concurrentMax, signal }, async ({ region, place }) => {
     const key: Key = placeKey(place)
     const sentMs = clock.nowMs()
     const row = await clientIn(context, region).get(keyspace, key, { signal })
@@ -250,7 +251,7 @@ async function countCountries(context: DemoContext): Promise<Figures> {
   const begunMs = clock.nowMs()
   let equal = 0
   let counted = 0
-  await inParallel(plan, READS_CONCURRENT_MAX, signal, async ({ country, region, places }) => {
+  await inParallel(plan, { concurrentMax: READS_CONCURRENT_MAX, signal }, async ({ country, region, places }) => {
     const count = Number(await clientIn(context, region).count(keyspace, countryInterval(country), { signal }))
     recorder.record({ kind: 'count', country, expected: places.length, counted: count })
     if (count === places.length) equal += 1

@@ -1,12 +1,12 @@
 import { eventsOf, valueMark } from '@meridian/history'
 import { judge } from '@meridian/history/checkers'
 import type { Claim, JudgedClaim } from '@meridian/history/checkers'
+import { inParallel } from '@meridian/loop'
 import { EMPTY_KEY, formatKey } from '@meridian/topology'
 import { formatCount, formatMs } from '../../report/figures.ts'
 import { formatTable } from '../../report/table.ts'
 import { clientIn } from '../demo-context.ts'
 import type { DemoContext } from '../demo-context.ts'
-import { inParallel } from '../in-parallel.ts'
 import { diallingOf } from '@meridian/drill/workload/recorded-client'
 import { recordStampedChanges } from '../stamped-changes.ts'
 import { untilKnown } from '@meridian/drill/wait-until'
@@ -23,7 +23,7 @@ export async function readFinalState(context: DemoContext): Promise<void> {
   const { plan, keyspace, recorder, printer, clock, signal } = context
   const begunMs = clock.nowMs()
   let rows = 0
-  await inParallel([...plan.entries()], SCANS_CONCURRENT_MAX, signal, async ([i, { region, start }]) => {
+  await inParallel(plan.entries(), { concurrentMax: SCANS_CONCURRENT_MAX, signal }, async ([i, { region, start }]) => {
     const interval = { start, end: plan[i + 1]?.start ?? EMPTY_KEY }
     for await (const row of clientIn(context, region).scan(keyspace, interval, { signal })) {
       rows += 1

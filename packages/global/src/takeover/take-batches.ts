@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { inParallel } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import type { Leadership, Operation } from '@meridian/store'
 import { EMPTY_KEY, isMeridianError, MeridianError, operationId, regionLeaseKey } from '@meridian/topology'
@@ -54,55 +55,50 @@ export async function takeBatches(
   let moved = 0
   let revision: Revision | undefined
   let over = false
-  let next = 0
   let sent = 0
-  const lane = async (): Promise<void> => {
-    for (let batch = batches[next++]; batch !== undefined && !over; batch = batches[next++]) {
-      const { keyspace, pool, takes } = batch
-      const keys =
-        pool === undefined ? [] : [endlessKey(region, pool), ...(forced ? [] : [synchronousKey(region, pool)])]
-      if (!forced && pool !== undefined && takes.some(({ start }) => start === EMPTY_KEY))
-        keys.push(readersKey(keyspace))
-      const records = keys.map((key) => asApplied(view, key))
-      if (records.some(({ equals }) => equals > plannedAt)) continue
-      const size = takes.length
-      sent += size
-      const done = sent
-      try {
-        const outcome = await ownership.mutate(
-          takeOperation(region, term, batch),
-          {
-            kind: 'take-over',
-            keyspace,
-            from: region,
-            takes: takes.map(({ start, target }) => ({ start, target })),
-            expected: takes.map(({ start, generation }) => ({ start, generation })),
-          },
-          signal,
-          {
-            guards: [election, lease, isMember, ...(forced ? [] : [NOT_PAUSED]), ...records],
-            operations: () => [journal(done, total - done)],
-            refusal: (key) =>
-              key === election.key
-                ? new MeridianError('LEADERSHIP_LOST', 'This process is no longer the failover controller.')
-                : new MeridianError(
-                    'TRANSFER_ENDED',
-                    key === NOT_PAUSED.key
-                      ? 'takeovers were paused'
-                      : `${region} renewed its lease, lost another term, or went on without its standby`,
-                  ),
-          },
-        )
-        moved += size
-        if (revision === undefined || outcome.revision > revision) revision = outcome.revision
-      } catch (error) {
-        if (!isMeridianError(error)) throw error
-        over ||= error.code === 'LEADERSHIP_LOST' || error.code === 'TRANSFER_ENDED'
-        log.warn({ err: error, region, ranges: size }, 'ranges of a silent region not taken')
-      }
+  await inParallel(batches, { concurrentMax: LANES }, async (batch) => {
+    if (over) return
+    const { keyspace, pool, takes } = batch
+    const keys = pool === undefined ? [] : [endlessKey(region, pool), ...(forced ? [] : [synchronousKey(region, pool)])]
+    if (!forced && pool !== undefined && takes.some(({ start }) => start === EMPTY_KEY)) keys.push(readersKey(keyspace))
+    const records = keys.map((key) => asApplied(view, key))
+    if (records.some(({ equals }) => equals > plannedAt)) return
+    const size = takes.length
+    sent += size
+    const done = sent
+    try {
+      const outcome = await ownership.mutate(
+        takeOperation(region, term, batch),
+        {
+          kind: 'take-over',
+          keyspace,
+          from: region,
+          takes: takes.map(({ start, target }) => ({ start, target })),
+          expected: takes.map(({ start, generation }) => ({ start, generation })),
+        },
+        signal,
+        {
+          guards: [election, lease, isMember, ...(forced ? [] : [NOT_PAUSED]), ...records],
+          operations: () => [journal(done, total - done)],
+          refusal: (key) =>
+            key === election.key
+              ? new MeridianError('LEADERSHIP_LOST', 'This process is no longer the failover controller.')
+              : new MeridianError(
+                  'TRANSFER_ENDED',
+                  key === NOT_PAUSED.key
+                    ? 'takeovers were paused'
+                    : `${region} renewed its lease, lost another term, or went on without its standby`,
+                ),
+        },
+      )
+      moved += size
+      if (revision === undefined || outcome.revision > revision) revision = outcome.revision
+    } catch (error) {
+      if (!isMeridianError(error)) throw error
+      over ||= error.code === 'LEADERSHIP_LOST' || error.code === 'TRANSFER_ENDED'
+      log.warn({ err: error, region, ranges: size }, 'ranges of a silent region not taken')
     }
-  }
-  await Promise.all(Array.from({ length: Math.min(LANES, batches.length) }, lane))
+  })
   return { revision, moved }
 }
 

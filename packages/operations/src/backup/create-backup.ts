@@ -1,4 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
+import { inParallel } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { BackupServiceDefinition, ReadTierResponse, ShardPart } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
@@ -197,22 +198,13 @@ async function readData(options: CreateBackupOptions, files: NewFiles, world: Ba
   const ranges = world.ranges.filter((range) => rangeIsOpen(range) && !world.isLost(range) && !world.isLeftOut(range))
   const data: Manifest['data'] = []
   let bytes = 0
-  const waiting = ranges.values()
-  const failed = new AbortController()
-  const reading = { ...options, signal: AbortSignal.any([options.signal, failed.signal]) }
-  const read = async (): Promise<void> => {
-    for (const range of waiting) {
-      const part = await readRange(reading, files, range, world)
-      bytes += bytesOf(part)
-      data.push(part)
-      onProgress(`${data.length} of ${ranges.length} ranges, ${(bytes / 1e6).toFixed(1)} MB`)
-    }
+  const read = async (range: (typeof ranges)[number], signal: AbortSignal): Promise<void> => {
+    const part = await readRange({ ...options, signal }, files, range, world)
+    bytes += bytesOf(part)
+    data.push(part)
+    onProgress(`${data.length} of ${ranges.length} ranges, ${(bytes / 1e6).toFixed(1)} MB`)
   }
-  try {
-    await Promise.all(Array.from({ length: RANGES_AT_ONCE }, read))
-  } finally {
-    failed.abort()
-  }
+  await inParallel(ranges, { concurrentMax: RANGES_AT_ONCE, signal: options.signal }, read)
   return data.toSorted((a, b) => a.rangeId - b.rangeId)
 }
 

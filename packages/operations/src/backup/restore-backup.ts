@@ -1,6 +1,6 @@
 import type { MeridianClient } from '@meridian/client'
 import { ERASURES_PER_CALL } from '@meridian/global'
-import { pollUntil } from '@meridian/loop'
+import { inParallel, pollUntil } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { BackupServiceDefinition, TenantDataServiceDefinition, UpgradeServiceDefinition } from '@meridian/protocol'
 import type { ReadTierResponse } from '@meridian/protocol'
@@ -249,24 +249,15 @@ function plan(
 }
 
 async function writeData(options: RestoreOptions, planned: readonly Planned[]): Promise<void> {
-  const { client, clock, files, onProgress, signal } = options
+  const { client, clock, files, onProgress } = options
   const open = planned.flatMap(({ range, data }) => (data === undefined ? [] : [{ range, data }]))
-  const failed = new AbortController()
-  const writer = { client, clock, patienceMs: RESTART_MS_MAX, signal: AbortSignal.any([signal, failed.signal]) }
-  const waiting = open.values()
   let written = 0
-  const write = async (): Promise<void> => {
-    for (const { range, data } of waiting) {
-      await writeRange(writer, files, data, range)
-      written += 1
-      onProgress(`${written} of ${open.length} ranges`)
-    }
+  const write = async ({ range, data }: (typeof open)[number], signal: AbortSignal): Promise<void> => {
+    await writeRange({ client, clock, patienceMs: RESTART_MS_MAX, signal }, files, data, range)
+    written += 1
+    onProgress(`${written} of ${open.length} ranges`)
   }
-  try {
-    await Promise.all(Array.from({ length: RANGES_AT_ONCE }, write))
-  } finally {
-    failed.abort()
-  }
+  await inParallel(open, { concurrentMax: RANGES_AT_ONCE, signal: options.signal }, write)
 }
 
 /**

@@ -1,3 +1,4 @@
+import { inParallel } from '@meridian/loop'
 import type { FindCopiesResponse, Holding, KeySpan, UnaskedPlace } from '@meridian/protocol'
 import { getOrInsert, keyBytes, messageOf } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
@@ -33,26 +34,22 @@ export async function findCopies(
   )
   const found = spans.map(() => new Map<string, Set<string>>())
   const unasked: UnaskedPlace[] = []
-  const waiting = holders.values()
-  const lane = async (): Promise<void> => {
-    for (const { name, pool, ask } of waiting) {
-      try {
-        const holdings = await ask()
-        for (const holding of holdings) {
-          for (const { at } of overlapping(ofKeyspace.get(holding.keyspace) ?? [], holding))
-            getOrInsert(found[at] ?? new Map<string, Set<string>>(), holding.kind, () => new Set<string>()).add(
-              holding.name ?? name,
-            )
-        }
-        const unknown = holdings.find(({ keyspace }) => keyspace === '')
-        if (unknown !== undefined)
-          unasked.push({ region, name, pool, reason: unknown.name ?? 'it has data whose keys it does not know' })
-      } catch (error) {
-        unasked.push({ region, name, pool, reason: messageOf(error) })
+  await inParallel(holders, { concurrentMax: LANES }, async ({ name, pool, ask }) => {
+    try {
+      const holdings = await ask()
+      for (const holding of holdings) {
+        for (const { at } of overlapping(ofKeyspace.get(holding.keyspace) ?? [], holding))
+          getOrInsert(found[at] ?? new Map<string, Set<string>>(), holding.kind, () => new Set<string>()).add(
+            holding.name ?? name,
+          )
       }
+      const unknown = holdings.find(({ keyspace }) => keyspace === '')
+      if (unknown !== undefined)
+        unasked.push({ region, name, pool, reason: unknown.name ?? 'it has data whose keys it does not know' })
+    } catch (error) {
+      unasked.push({ region, name, pool, reason: messageOf(error) })
     }
-  }
-  await Promise.all(Array.from({ length: LANES }, lane))
+  })
   const copies = found.flatMap((kinds, span) =>
     [...kinds.keys()].toSorted().map((kind) => {
       const names = [...(kinds.get(kind) ?? [])].toSorted()

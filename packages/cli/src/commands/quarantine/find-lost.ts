@@ -1,4 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
+import { inParallel } from '@meridian/loop'
 import { OutageServiceDefinition } from '@meridian/protocol'
 import type { Outage, QuarantinedEntry } from '@meridian/protocol'
 import {
@@ -106,14 +107,10 @@ async function entriesOf(
 ): Promise<QuarantinedEntry[]> {
   const address = addressOf(client, region, node)
   const entries: QuarantinedEntry[] = []
-  const left = [...shards]
-  const read = async (): Promise<void> => {
-    for (let next = left.pop(); next !== undefined; next = left.pop()) {
-      for await (const entry of client.nodes.quarantine(address, parseShardId(next.shardId), pageCall(context)))
-        entries.push(entry)
-    }
-  }
-  await Promise.all(Array.from({ length: READERS }, read)).finally(() => left.splice(0))
+  await inParallel(shards, { concurrentMax: READERS }, async ({ shardId }) => {
+    for await (const entry of client.nodes.quarantine(address, parseShardId(shardId), pageCall(context)))
+      entries.push(entry)
+  })
   return entries
 }
 
