@@ -1,6 +1,7 @@
 import type { Clock } from '@meridian/loop'
 import { SchemaServiceDefinition } from '@meridian/protocol'
 import type { SchemaTable, SchemaVersionInfo } from '@meridian/protocol'
+import { pagesOf } from '@meridian/rpc'
 import { isMeridianError, MeridianError, quoted, versionText } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import type { CallOptions, RegionCalls } from './region-calls.ts'
@@ -28,12 +29,8 @@ export class Schemas {
   /** Newest first. */
   async *versions(keyspace: KeyspaceName, options?: CallOptions): AsyncGenerator<SchemaVersionInfo> {
     const service = this.#calls.of(SchemaServiceDefinition, options)
-    let pageToken = ''
-    do {
-      const page = await service.listSchemaVersions({ keyspace, pageSize: 0, pageToken })
+    for await (const page of pagesOf((pageToken) => service.listSchemaVersions({ keyspace, pageSize: 0, pageToken })))
       yield* page.versions
-      pageToken = page.nextPageToken
-    } while (pageToken !== '')
   }
 
   /**

@@ -1,3 +1,4 @@
+import { pagesOf } from '@meridian/rpc'
 import { persistently } from '../change/following.ts'
 import type { CommandContext } from '../program/program.ts'
 
@@ -8,11 +9,9 @@ export async function allPages<T extends { readonly nextPageToken: string }>(
   list: (page: { pageSize: number; pageToken: string }) => Promise<T>,
 ): Promise<T[]> {
   const pages: T[] = []
-  for (let pageToken = ''; pages.length === 0 || pageToken !== '';) {
-    const asked = { pageSize: PAGE_SIZE, pageToken }
-    const page = await persistently(context, () => list(asked))
+  for await (const page of pagesOf((pageToken) =>
+    persistently(context, () => list({ pageSize: PAGE_SIZE, pageToken })),
+  ))
     pages.push(page)
-    pageToken = page.nextPageToken
-  }
   return pages
 }

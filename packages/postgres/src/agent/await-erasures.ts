@@ -1,6 +1,6 @@
 import { TenantDataServiceDefinition } from '@meridian/protocol'
 import type { Erasure } from '@meridian/protocol'
-import { clientOf } from '@meridian/rpc'
+import { clientOf, pagesOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import { counted, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { value } from '../db/connection.ts'
@@ -22,15 +22,11 @@ interface Region {
 async function endedErasures({ pool, servers }: Region, keyspace: string, signal: AbortSignal): Promise<Erasure[]> {
   const ask = async (server: string): Promise<Erasure[]> => {
     const [client, all] = [clientOf(TenantDataServiceDefinition, pool.channel(server)), [] as Erasure[]]
-    let pageToken = ''
-    do {
-      const page = await client.listErasures(
-        { keyspace, pageToken, endedOnly: true },
-        { timeoutMs: ANSWER_MS_MAX, signal },
-      )
+    const call = { timeoutMs: ANSWER_MS_MAX, signal }
+    for await (const page of pagesOf((pageToken) =>
+      client.listErasures({ keyspace, pageToken, endedOnly: true }, call),
+    ))
       all.push(...page.erasures)
-      pageToken = page.nextPageToken
-    } while (pageToken !== '')
     return all
   }
   return Promise.any(servers.map(ask)).catch(({ errors }: AggregateError) => {

@@ -2,6 +2,7 @@ import type { MeridianClient } from '@meridian/client'
 import type { Database } from '@meridian/postgres'
 import { readErasures, repeatDirectoryErasures, repeatErasuresIn } from '@meridian/postgres/tenant-data'
 import { TenantDataServiceDefinition } from '@meridian/protocol'
+import { pagesOf } from '@meridian/rpc'
 import { counted } from '@meridian/topology'
 
 const CALL = { timeoutMs: 30_000 }
@@ -27,17 +28,17 @@ export async function repeatErasures(
 ): Promise<{ tenant: string; rows: number }[]> {
   const service = client?.calls.of(TenantDataServiceDefinition, CALL)
   const recorded = new Map<string, number>()
-  let pageToken = ''
-  do {
-    const page = await service?.listErasures({ keyspace, pageToken })
-    for (const { tenant, erasedMs } of page?.erasures ?? []) recorded.set(tenant, erasedMs)
-    if (pageToken === '' && page !== undefined && page.unreadable > 0)
-      warn?.(
-        `warning: the cluster has lost the key to ${counted(page.unreadable, 'erasure')} of ${keyspace}. Those that none of these ` +
-          `databases has recorded are not repeated. Find "erased ${keyspace}" in meridian audit log, and erase those tenants again`,
-      )
-    pageToken = page?.nextPageToken ?? ''
-  } while (pageToken !== '')
+  const pages = service === undefined ? [] : pagesOf((pageToken) => service.listErasures({ keyspace, pageToken }))
+  let unreadable: number | undefined
+  for await (const page of pages) {
+    for (const { tenant, erasedMs } of page.erasures) recorded.set(tenant, erasedMs)
+    unreadable ??= page.unreadable
+  }
+  if (unreadable !== undefined && unreadable > 0)
+    warn?.(
+      `warning: the cluster has lost the key to ${counted(unreadable, 'erasure')} of ${keyspace}. Those that none of these ` +
+        `databases has recorded are not repeated. Find "erased ${keyspace}" in meridian audit log, and erase those tenants again`,
+    )
 
   const latest = new Map(recorded)
   for (const { tenant, erasedMs } of (await Promise.all(databases.map(readErasures))).flat())
