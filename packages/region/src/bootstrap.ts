@@ -1,4 +1,4 @@
-import { TXN_OPERATIONS_MAX } from '@meridian/store'
+import { TXN_OPERATIONS_MAX, unchanged } from '@meridian/store'
 import type { Store } from '@meridian/store'
 import {
   decodeIncarnation,
@@ -64,7 +64,7 @@ export async function beginStore(
 export async function emptyStore(store: Store, next: Incarnation, signal: AbortSignal): Promise<void> {
   const held = await store.get(INCARNATION_KEY, { signal })
   if (held === undefined || decodeIncarnation(held.value) >= next) return
-  const guards = [{ kind: 'mod-revision', key: INCARNATION_KEY, equals: held.modRevision }] as const
+  const guards = [unchanged(INCARNATION_KEY, held)]
   const identity = [STORE_IDENTITY_KEY, INCARNATION_KEY]
   const stays = (key: string): boolean => [...EVENT_PREFIXES, PAYLOAD_PREFIX].some((prefix) => key.startsWith(prefix))
   for (let isEmpty = false, committed = true; committed && !isEmpty;) {

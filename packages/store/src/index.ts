@@ -17,6 +17,7 @@ export type { Auditor } from './stamped-store.ts'
 export { StampedWriter, stampedTxn, StoreLostError } from './stamped-writer.ts'
 export { TXN_OPERATIONS_MAX, VALUE_BYTES_MAX } from './store.ts'
 export { causeOf } from './trace-causes.ts'
+export { unchanged } from './unchanged.ts'
 export type {
   Consistency,
   Guard,

@@ -1,3 +1,4 @@
+import { unchanged } from '@meridian/store'
 import type { Store } from '@meridian/store'
 import { MeridianError } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
@@ -26,7 +27,7 @@ export async function changeAccess(
     if (record === before) return { record, revision: stored?.modRevision ?? NONE }
     const outcome = await store.txn(
       {
-        guards: [{ kind: 'mod-revision', key: ACCESS_KEY, equals: stored?.modRevision ?? NONE }],
+        guards: [unchanged(ACCESS_KEY, stored)],
         operations: [{ kind: 'put', key: ACCESS_KEY, value: encodeAccess(record) }],
       },
       signal,

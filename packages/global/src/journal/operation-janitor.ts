@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { WorkMeter } from '@meridian/loop'
 import type { Clock, DutyReport, Logger } from '@meridian/loop'
-import { TXN_OPERATIONS_MAX } from '@meridian/store'
+import { TXN_OPERATIONS_MAX, unchanged } from '@meridian/store'
 import type { Store, StoreRecord } from '@meridian/store'
 import {
   decodeStamp,
@@ -111,7 +111,7 @@ export async function sweepOperations(store: Store, signal: AbortSignal): Promis
     const batch = old.slice(at, at + half)
     await store.txn(
       {
-        guards: batch.map((record) => ({ kind: 'mod-revision', key: record.key, equals: record.modRevision })),
+        guards: batch.map((record) => unchanged(record.key, record)),
         operations: batch.map((record) => ({ kind: 'delete', key: record.key })),
       },
       signal,

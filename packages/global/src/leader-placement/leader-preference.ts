@@ -1,10 +1,10 @@
+import { unchanged } from '@meridian/store'
 import type { Store, StoreRecord } from '@meridian/store'
 import { MeridianError, regionId } from '@meridian/topology'
-import type { RegionId, Revision } from '@meridian/topology'
+import type { RegionId } from '@meridian/topology'
 
 export const PREFERENCE_KEY = '/leader/preference'
 const ATTEMPTS_MAX = 8
-const NONE = 0n as Revision
 
 /**
  * Region in which an operator wants the leader of G, as the nearest member knows it. Undefined: there is no preference.
@@ -33,7 +33,7 @@ export async function writeLeaderPreference(
     if (preferred === region) return
     const outcome = await store.txn(
       {
-        guards: [{ kind: 'mod-revision', key: PREFERENCE_KEY, equals: present?.modRevision ?? NONE }],
+        guards: [unchanged(PREFERENCE_KEY, present)],
         operations: [
           region === undefined
             ? { kind: 'delete', key: PREFERENCE_KEY }

@@ -1,6 +1,6 @@
 import type { HybridClock } from '@meridian/hlc'
 import type { Logger } from '@meridian/loop'
-import { StampedWriter } from '@meridian/store'
+import { StampedWriter, unchanged } from '@meridian/store'
 import type { Store } from '@meridian/store'
 import {
   drainKey,
@@ -136,8 +136,8 @@ export class RegionRemoval {
       {
         guards: [
           { kind: 'mod-revision', key: STAMP_KEY, equals: stamp },
-          { kind: 'mod-revision', key: leaseKey, equals: view.record(leaseKey)?.modRevision ?? NONE },
-          { kind: 'mod-revision', key: member, equals: view.record(member)?.modRevision ?? NONE },
+          unchanged(leaseKey, view.record(leaseKey)),
+          unchanged(member, view.record(member)),
         ],
         operations: [
           { kind: 'put', key: leaseKey, value: encodeRegionLease(barred) },

@@ -1,3 +1,4 @@
+import { unchanged } from '@meridian/store'
 import type { Guard, Operation } from '@meridian/store'
 import { EMPTY_KEY, MeridianError, NEXT_RANGE_ID_KEY, rangeId } from '@meridian/topology'
 import type { OwnershipChange, OwnershipCommand, OwnershipDecision, RangeId } from '@meridian/topology'
@@ -63,7 +64,7 @@ export class RangeIds {
     const size = isSplit && this.#credit >= BLOCK_IDS_MIN ? Math.min(this.#credit, BLOCK_IDS_MAX) : later
     const block = { next: decided.nextRangeId, end: decided.nextRangeId + size }
     const claim: IdClaim = {
-      guard: { kind: 'mod-revision', key: NEXT_RANGE_ID_KEY, equals: counter.modRevision },
+      guard: unchanged(NEXT_RANGE_ID_KEY, counter),
       put: { kind: 'put', key: NEXT_RANGE_ID_KEY, value: Buffer.from(String(block.end)) },
       committed: () => {
         if (size === 0) return

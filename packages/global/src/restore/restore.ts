@@ -1,5 +1,5 @@
 import type { HybridClock } from '@meridian/hlc'
-import { StampedWriter, TXN_OPERATIONS_MAX } from '@meridian/store'
+import { StampedWriter, TXN_OPERATIONS_MAX, unchanged } from '@meridian/store'
 import type { Guard, Operation, Store, StoreRecord, Txn } from '@meridian/store'
 import {
   birthOf,
@@ -96,7 +96,7 @@ export async function beginRestore(
     const read = [held, begun, ...stores].filter((record) => record !== undefined)
     const outcome = await writer.commit(
       {
-        guards: read.map(unchanged),
+        guards: read.map((record) => unchanged(record.key, record)),
         operations: [
           put(INCARNATION_KEY, String(next)),
           put(RESTORE_KEY, String(next)),
@@ -210,7 +210,7 @@ export async function endRestore(store: Store, of: Incarnation, signal: AbortSig
     // The restored ranges have the rules now.
     const { records: kept } = await store.list(KEPT_RULE_PREFIX, { signal })
     await commitAll((txn) => store.txn(txn, signal), of, kept.map(deleted))
-    const guards = [restoring, ...(stamp === undefined ? [] : [stamp])].map(unchanged)
+    const guards = [restoring, ...(stamp === undefined ? [] : [stamp])].map((record) => unchanged(record.key, record))
     const txn = { guards, operations: [{ kind: 'delete', key: RESTORE_KEY } as const] }
     if ((await store.txn(txn, signal)).committed) return
   }
@@ -219,7 +219,6 @@ export async function endRestore(store: Store, of: Incarnation, signal: AbortSig
 
 const put = (key: string, value: Uint8Array | string): Operation => ({ kind: 'put', key, value: Buffer.from(value) })
 const deleted = ({ key }: StoreRecord): Operation => ({ kind: 'delete', key })
-const unchanged = ({ key, modRevision }: StoreRecord): Guard => ({ kind: 'mod-revision', key, equals: modRevision })
 const isRestoring = (of: Incarnation): Guard => ({
   kind: 'value-equals',
   key: RESTORE_KEY,

@@ -1,3 +1,4 @@
+import { unchanged } from '@meridian/store'
 import type { Store } from '@meridian/store'
 import {
   changeSettings,
@@ -70,7 +71,7 @@ export async function writeSettings(
   const record = changeSettings(before.record, changes)
   const outcome = await store.txn(
     {
-      guards: [{ kind: 'mod-revision', key: SETTINGS_KEY, equals: before.modRevision }],
+      guards: [unchanged(SETTINGS_KEY, before)],
       operations: [{ kind: 'put', key: SETTINGS_KEY, value: encodeSettings(record) }],
     },
     signal,

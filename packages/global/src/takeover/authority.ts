@@ -1,6 +1,6 @@
 import { aborted, InterruptibleSleep, LoopScope, unlessAborted, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { guardedTxn } from '@meridian/store'
+import { guardedTxn, unchanged } from '@meridian/store'
 import type { Leadership, Operation, Store } from '@meridian/store'
 import { isMeridianError, memberKey, regionLeaseKey, sitesOf } from '@meridian/topology'
 import type { RangeDescriptor, RangeId, RegionId, Revision } from '@meridian/topology'
@@ -319,7 +319,7 @@ export class Authority {
     // Nobody asks a removed region for promises to take nothing. So its servers must never take anything.
     if (removedIn(view, own)) return undefined
     const member = memberKey(own)
-    const isMember = { kind: 'mod-revision', key: member, equals: view.record(member)?.modRevision ?? NONE } as const
+    const isMember = unchanged(member, view.record(member))
     if (effect.kind !== 'tell') {
       const promised = await gate?.acquire(region, modRevision, signal)
       if (promised !== undefined) {
@@ -444,7 +444,6 @@ export class Authority {
 }
 
 const RELEASES_MAX = 64
-const NONE = 0n as Revision
 
 const removedAmong = (leases: LeaseLook['leases'], view: GlobalView): ReadonlySet<RegionId> =>
   new Set(

@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import type { HybridClock } from '@meridian/hlc'
 import { withTimeLimit, WorkMeter } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
-import { StampedWriter } from '@meridian/store'
+import { StampedWriter, unchanged } from '@meridian/store'
 import type { Operation, Store, Txn } from '@meridian/store'
 import { counted, drainKey, getOrInsert, MeridianError, regionLeaseKey } from '@meridian/topology'
 import type { NodeId, OperationId, RangeDescriptor, RegionId, Revision, ShardId } from '@meridian/topology'
@@ -95,7 +95,7 @@ export class RegionVerbs {
     const present = await this.#options.store.get(key, { signal })
     if (present === undefined) return
     const txn: Txn = {
-      guards: [{ kind: 'mod-revision', key, equals: present.modRevision }],
+      guards: [unchanged(key, present)],
       operations: [{ kind: 'delete', key }],
     }
     await this.#writer.commit(txn, undefined, signal)
@@ -184,7 +184,7 @@ export class RegionVerbs {
       if (next === undefined) return record
       const operations: Operation[] = [{ kind: 'put', key, value: encodeRegionLease(next) }]
       if (next.status === 'barred') operations.push(this.#journal(region, next))
-      const guards = [{ kind: 'mod-revision', key, equals: stored.modRevision } as const]
+      const guards = [unchanged(key, stored)]
       const outcome = await store.txn({ guards, operations }, signal)
       if (outcome.committed) return next
     }

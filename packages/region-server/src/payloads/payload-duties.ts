@@ -2,7 +2,8 @@ import { untilView } from '@meridian/global'
 import type { GlobalView, OwnershipService } from '@meridian/global'
 import { backoffMs, withTimeLimit } from '@meridian/loop'
 import type { Clock, DutyReport, Logger } from '@meridian/loop'
-import type { Guard, Store, StoreRecord } from '@meridian/store'
+import { unchanged } from '@meridian/store'
+import type { Store, StoreRecord } from '@meridian/store'
 import type { Mirror } from '@meridian/store/mirror'
 import { isMeridianError, PAYLOAD_PREFIX, referencedDigest, referenceTo } from '@meridian/topology'
 import type { Payloads } from './payloads.ts'
@@ -24,8 +25,6 @@ export interface PayloadMeans {
   readonly log: Logger
 }
 
-const unchanged = ({ key, modRevision }: StoreRecord): Guard => ({ kind: 'mod-revision', key, equals: modRevision })
-
 /**
  * For the leader of the global tier: replaces values by their digests. They are those of earlier releases, of a recovery from a
  * backup, and those that were written while no second region answered.
@@ -36,7 +35,10 @@ export function movePayloads(means: PayloadMeans, signal: AbortSignal, report: D
     // The value is safe where it is, so a region that does not answer is no failure of this duty.
     if (!(await payloads.spread(record.value, signal))) return
     const operations = [{ kind: 'put', key: record.key, value: referenceTo(record.value) } as const]
-    const { revision } = await globalStore.txn({ guards: [unchanged(record)], operations, audited: [] }, signal)
+    const { revision } = await globalStore.txn(
+      { guards: [unchanged(record.key, record)], operations, audited: [] },
+      signal,
+    )
     await globalView.mirror.waitFor(revision, signal)
   }
   return forEachDue(means, (record) => payloads.wantsDigest(record), move, signal, report)
@@ -54,7 +56,10 @@ export function copyPayloads(means: PayloadMeans, signal: AbortSignal, report: D
     if (value !== undefined) return payloads.keep(value, signal)
     const why = 'no region has the value of this record any more'
     const operations = [{ kind: 'delete', key: record.key } as const]
-    const { committed, revision } = await globalStore.txn({ guards: [unchanged(record)], operations, why }, signal)
+    const { committed, revision } = await globalStore.txn(
+      { guards: [unchanged(record.key, record)], operations, why },
+      signal,
+    )
     if (committed) log.error({ key: record.key }, `record deleted: ${why}`)
     await globalView.mirror.waitFor(revision, signal)
   }
@@ -109,7 +114,7 @@ export async function collectPayloads(means: PayloadMeans, signal: AbortSignal, 
       if (sinceMs.keys().some(isOld)) await ownership.catchUp(signal)
       for (const record of unused().filter(isOld))
         await regionStore.txn(
-          { guards: [unchanged(record)], operations: [{ kind: 'delete', key: record.key }] },
+          { guards: [unchanged(record.key, record)], operations: [{ kind: 'delete', key: record.key }] },
           signal,
         )
       report.worked()

@@ -1,4 +1,5 @@
 import type { RestoreSchemaRequest } from '@meridian/protocol'
+import { unchanged } from '@meridian/store'
 import {
   isDigest,
   isRollingOut,
@@ -53,7 +54,7 @@ export async function restoreSchema(
     hints: {},
   })
   const { committed } = await globalStore.txn(
-    { guards: [{ kind: 'mod-revision', key, equals: stored.modRevision }], operations: [{ kind: 'put', key, value }] },
+    { guards: [unchanged(key, stored)], operations: [{ kind: 'put', key, value }] },
     signal,
   )
   if (!committed) throw new MeridianError('REGION_BUSY', `${subject} has just changed. Try again`)

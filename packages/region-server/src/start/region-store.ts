@@ -11,7 +11,7 @@ import {
 } from '@meridian/global'
 import type { Clock, Logger } from '@meridian/loop'
 import { beginStore, emptyStore, findStore } from '@meridian/region'
-import { StoreLostError } from '@meridian/store'
+import { StoreLostError, unchanged } from '@meridian/store'
 import type { Store, StoreRecord } from '@meridian/store'
 import {
   counted,
@@ -35,7 +35,6 @@ import {
 import type { Incarnation, RegionId, RegionStoreRecord, Revision, StoreIdentity, StoreStep } from '@meridian/topology'
 
 const LOOK_EVERY_MS = 1000
-const ABSENT = 0n as Revision
 
 export interface RegionStoreOptions {
   readonly region: RegionId
@@ -99,11 +98,8 @@ export async function openRegionStore(
         ? nextStoreStep(region, known, found, globalIncarnation, wallMs(), lease !== undefined)
         : { kind: 'refuse', why: `${key} in the global tier: ${why}` }
     const write = async (next: RegionStoreRecord, stamp?: StoreRecord): Promise<void> => {
-      const guards = [
-        { kind: 'mod-revision', key, equals: stored?.modRevision ?? ABSENT } as const,
-        { kind: 'mod-revision', key: INCARNATION_KEY, equals: held.modRevision } as const,
-      ]
-      if (stamp !== undefined) guards.push({ kind: 'mod-revision', key: STAMP_KEY, equals: stamp.modRevision })
+      const guards = [unchanged(key, stored), unchanged(INCARNATION_KEY, held)]
+      if (stamp !== undefined) guards.push(unchanged(STAMP_KEY, stamp))
       const txn = { guards, operations: [{ kind: 'put', key, value: encodeRegionStore(next) } as const] }
       const { committed } = await answered(() => globalStore.txn(txn, signal))
       const { incarnation, state } = next

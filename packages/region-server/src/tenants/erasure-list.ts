@@ -8,8 +8,9 @@ import {
 } from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import type { Clock, DutyReport } from '@meridian/loop'
+import { unchanged } from '@meridian/store'
 import type { Guard, Operation, Store, StoreRecord } from '@meridian/store'
-import { isMeridianError, MeridianError, PAYLOADS_VERSION, revision, SETTINGS_KEY } from '@meridian/topology'
+import { isMeridianError, MeridianError, PAYLOADS_VERSION, SETTINGS_KEY } from '@meridian/topology'
 import { ErasureSeal, isSealed, newErasureSecret, plainKey } from './erasure-seal.ts'
 import type { Stored, TenantName } from './erasure-seal.ts'
 
@@ -24,11 +25,6 @@ export interface ErasureParts {
 
 type ErasureRecord = ReturnType<typeof erasureCodec.decode>
 
-const unchanged = (key: string, record: StoreRecord | undefined): Guard => ({
-  kind: 'mod-revision',
-  key,
-  equals: record?.modRevision ?? revision(0n),
-})
 const put = (record: Stored): Operation => ({ kind: 'put', ...record })
 
 /** Undefined while no erasure is sealed. */

@@ -1,5 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock, Logger } from '@meridian/loop'
+import { unchanged } from '@meridian/store'
 import {
   fitToLead,
   formatMs,
@@ -11,7 +12,7 @@ import {
   operationId,
   poolCan,
 } from '@meridian/topology'
-import type { NodeId, NodeLoad, Page, RangeId, RegionId, Revision, ShardId } from '@meridian/topology'
+import type { NodeId, NodeLoad, Page, RangeId, RegionId, ShardId } from '@meridian/topology'
 import { BalancePlan, endText, reasonOf } from './balance-plan.ts'
 import type { BalanceStep, BalanceWorld, NodeShare } from './balance-plan.ts'
 import { BALANCE_KEY, encodeBalance } from './balance-record.ts'
@@ -193,7 +194,7 @@ export class Balancer {
     return turns.take(signal, async (either) => {
       const stored = view.balance
       if ((stored?.record.paused ?? false) === paused) return
-      const guard = { kind: 'mod-revision' as const, key: BALANCE_KEY, equals: stored?.modRevision ?? (0n as Revision) }
+      const guard = unchanged(BALANCE_KEY, stored)
       const put = { kind: 'put' as const, key: BALANCE_KEY, value: encodeBalance({ ...stored?.record, paused }) }
       if (!(await writer.commit([guard], [put], either)))
         throw new MeridianError('UNAVAILABLE', 'Somebody else paused or resumed just now.')

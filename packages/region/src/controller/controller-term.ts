@@ -1,5 +1,6 @@
 import type { Clock, Logger } from '@meridian/loop'
 import { backoffMs, LinkedAbort, LoopScope, SideDuties, withTimeLimit } from '@meridian/loop'
+import { unchanged } from '@meridian/store'
 import type { Guard, Leadership, Operation, StampedWriter, Store } from '@meridian/store'
 import {
   encodeNode,
@@ -461,7 +462,7 @@ export class ControllerTerm implements AsyncDisposable {
     for (const { nodeId, nodeEpoch: life } of effect.lives) {
       const stored = view.nodes.get(nodeId)
       if (stored === undefined || stored.node.nodeEpoch !== life || stored.node.status !== 'up') continue
-      guards.push({ kind: 'mod-revision', key: nodeKey(nodeId), equals: stored.modRevision })
+      guards.push(unchanged(nodeKey(nodeId), stored))
       operations.push({ kind: 'put', key: nodeKey(nodeId), value: encodeNode(afterLife(stored.node)) })
     }
     const nodes = effect.lives.map(({ nodeId }) => nodeId)

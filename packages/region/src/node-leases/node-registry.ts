@@ -1,3 +1,4 @@
+import { unchanged } from '@meridian/store'
 import type { StampedWriter, Store, StoreRecord } from '@meridian/store'
 import {
   decodeIncarnation,
@@ -195,7 +196,7 @@ export class NodeRegistry {
   ): Promise<void> {
     const stored = this.#options.view.nodes.get(id)
     if (stored?.node.nodeEpoch !== life || stored.node.status !== 'up') return
-    const guards = [{ kind: 'mod-revision' as const, key: nodeKey(id), equals: stored.modRevision }]
+    const guards = [unchanged(nodeKey(id), stored)]
     const operations = [{ kind: 'put' as const, key: nodeKey(id), value: encodeNode({ ...stored.node, ...told }) }]
     try {
       await this.#commits.commit({ guards, operations }, signal)

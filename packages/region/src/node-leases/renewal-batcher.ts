@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { withTimeLimit, WorkMeter } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { guardedTxn } from '@meridian/store'
+import { guardedTxn, unchanged } from '@meridian/store'
 import type { Leadership, Store } from '@meridian/store'
 import {
   decodeNode,
@@ -180,7 +180,7 @@ export class RenewalBatcher {
         store,
         leadership,
         {
-          guards: [{ kind: 'mod-revision', key: RENEWALS_KEY, equals: known.modRevision }],
+          guards: [unchanged(RENEWALS_KEY, known)],
           operations: [{ kind: 'put', key: RENEWALS_KEY, value: encodeRenewals(stored) }],
         },
         signal,

@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '@meridian/loop'
+import { unchanged } from '@meridian/store'
 import {
   abortMove,
   beginMove,
@@ -365,7 +366,7 @@ export class MoveDriver {
     for (const node of gone(nodes, load)) {
       const stored = view.nodes.get(node.nodeId)
       if (stored === undefined) continue
-      const guards = [{ kind: 'mod-revision' as const, key: nodeKey(node.nodeId), equals: stored.modRevision }]
+      const guards = [unchanged(nodeKey(node.nodeId), stored)]
       const value = encodeNode({ ...node, duty: 'decommissioned' })
       if (await writer.commit(guards, [{ kind: 'put', key: nodeKey(node.nodeId), value }], signal))
         log.info({ nodeId: node.nodeId }, 'node decommissioned')
@@ -431,7 +432,7 @@ export class MoveDriver {
     for (const { operation } of stale) this.#progress.delete(operation)
     const keys = stale.map(({ operation }) => ({ key: moveKey(operation), stored: view.moves.get(operation) }))
     await writer.commit(
-      keys.map(({ key, stored }) => ({ kind: 'mod-revision', key, equals: stored?.modRevision ?? (0n as Revision) })),
+      keys.map(({ key, stored }) => unchanged(key, stored)),
       keys.map(({ key }) => ({ kind: 'delete', key })),
       signal,
     )
