@@ -1,4 +1,5 @@
 import type { Calibration } from '@meridian/lab'
+import { sum } from '@meridian/topology'
 import type { CalibratedLink } from '../report/report-input.ts'
 
 export function newestCalibration(calibrations: readonly Calibration[]): Calibration {
@@ -11,7 +12,7 @@ export function newestCalibration(calibrations: readonly Calibration[]): Calibra
 export function meanCalibration(calibrations: readonly Calibration[]): readonly CalibratedLink[] {
   return newestCalibration(calibrations).rows.map(({ source, target, nominalMs }, index) => {
     const measured = calibrations.map(({ rows }) => rows[index]?.measuredMs ?? nominalMs)
-    const meanMs = measured.reduce((sum, ms) => sum + ms, 0) / measured.length
+    const meanMs = sum(measured) / measured.length
     return { source, target, nominalMs, measuredMs: Math.round(1000 * meanMs) / 1000 }
   })
 }

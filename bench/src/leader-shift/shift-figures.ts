@@ -1,3 +1,4 @@
+import { sum } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
 import { largestGapMs } from '../latency-tax/open-loop.ts'
 import type { Asked } from './demand-stream.ts'
@@ -27,7 +28,7 @@ export function spanFigures(
   const tookMs = due.flatMap(({ countedMs, doneMs }) => (doneMs === undefined ? [] : [doneMs - countedMs]))
   if (tookMs.length === 0) return undefined
   const { count, p50, p99, max } = distributionOf(tookMs)
-  const meanMs = tookMs.reduce((sum, ms) => sum + ms, 0) / count
+  const meanMs = sum(tookMs) / count
   return { count, failed: due.length - count, meanMs, p50Ms: p50, p99Ms: p99, maxMs: max }
 }
 

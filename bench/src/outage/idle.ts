@@ -1,4 +1,5 @@
 import type { WorldProcess } from '@meridian/lab'
+import { sum } from '@meridian/topology'
 import { cpuMs, writtenBytes } from '../process-use.ts'
 import { speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
@@ -58,5 +59,3 @@ async function use(processes: readonly WorldProcess[], { clock, idleMs, signal }
   })
   return new Map(await Promise.all(used))
 }
-
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)

@@ -1,9 +1,10 @@
+import { sum } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
 import type { Amounts } from './price-lines.ts'
 
 export const median = (samples: readonly number[]): number => distributionOf(samples).p50
 
-export const total = (amounts: Amounts): number => Object.values(amounts).reduce((sum, each) => sum + each, 0)
+export const total = (amounts: Amounts): number => sum(Object.values(amounts))
 
 /** Adds up the entries that have the same name, and multiplies each sum by `factor`. The largest sum comes first. */
 export function summed(entries: readonly (readonly [string, number])[], factor = 1): Amounts {

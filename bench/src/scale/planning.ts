@@ -1,6 +1,6 @@
 import { loadOf, planPages } from '@meridian/region'
 import type { StoredPage } from '@meridian/region'
-import { factsOf, nodeId, nodesById, revision } from '@meridian/topology'
+import { factsOf, nodeId, nodesById, revision, sum } from '@meridian/topology'
 import type { NodeRecord, Page, RangeDescriptor, RegionId } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
 import { speedLine } from '../speed-line.ts'
@@ -42,7 +42,6 @@ export function planning(region: RegionId, pages: readonly Page[], nodes: readon
     }
     return roundsMs
   }
-  const sum = (all: readonly number[]): number => all.reduce((total, ms) => total + ms, 0)
   const zone = planned((node) => node.zone === ZONES[0])
   const one = Array.from({ length: DEATHS }, (_, death) => sum(planned((_node, at) => at === death)))
   const led = load.get(nodes[0]?.nodeId ?? nodeId('n0'))?.leaders

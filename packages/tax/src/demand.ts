@@ -1,3 +1,5 @@
+import { sum } from '@meridian/topology'
+
 /** As long as the placement waits before a move. So most of the demand it then uses is from after a shift. */
 export const DEMAND_HALF_LIFE_MS = 30_000
 /** Number of assumed commits, spread evenly over the regions, so that three real commits do not decide. */
@@ -47,7 +49,7 @@ export class Demand {
     for (const seen of [this.commits(), ...others]) {
       for (const [region, commits] of seen) sums.set(region, (sums.get(region) ?? 0) + commits)
     }
-    const total = [...sums.values()].reduce((sum, commits) => sum + commits, 0)
+    const total = sum(sums.values())
     if (total > 0) return new Map([...sums].map(([region, commits]) => [region, commits / total]))
     return new Map(regions.map((region) => [region, 1 / regions.length]))
   }

@@ -1,3 +1,4 @@
+import { sum } from '@meridian/topology'
 import type { Paint, Tone } from './paint.ts'
 
 export interface Column {
@@ -94,7 +95,7 @@ function piecesOf(word: string, width: number): string[] {
 
 function fit(natural: readonly number[], columns: readonly Column[], available: number): number[] {
   const widths = [...natural]
-  const excess = () => widths.reduce((sum, width) => sum + width, 0) - available
+  const excess = () => sum(widths) - available
   shrink(widths, (at) => columns[at]?.wrap === true, WRAPPED_WIDTH_MIN, excess)
   shrink(widths, () => true, 1, excess)
   return widths

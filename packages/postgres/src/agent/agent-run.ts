@@ -5,7 +5,7 @@ import { LeaseClock } from '@meridian/agent/fence'
 import type { ClockGuardLoop } from '@meridian/hlc'
 import { aborted, unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
-import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
+import { keyBytes, keyspaceName, MeridianError, RELEASE, sum } from '@meridian/topology'
 import type { NodeEpoch } from '@meridian/topology'
 import { shared } from '../db/connections.ts'
 import { overlapping } from '../db/key-sets.ts'
@@ -236,12 +236,11 @@ export class AgentRun {
 
   /** Collects the facts that status and gRPC responses are built from. Runs no query: it uses the state last read. */
   reported(local = this.session.state): Reported {
-    const sum = (bytes: Map<string, number>): number => bytes.values().reduce((a, b) => a + b, 0)
     return {
       ...this.reconciler.factsOf(local, this.assignments ?? []),
       obstacles: this.stalls.mergeInto(this.reconciler.obstacles),
       lost: this.#lost,
-      copiedBytes: new Map([...this.#copied].map(([stream, bytes]) => [stream, sum(bytes)])),
+      copiedBytes: new Map([...this.#copied].map(([stream, bytes]) => [stream, sum(bytes.values())])),
     }
   }
 

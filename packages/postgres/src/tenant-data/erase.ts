@@ -1,5 +1,5 @@
 import { pollUntil, systemClock } from '@meridian/loop'
-import { counted, homeTenant, messageOf } from '@meridian/topology'
+import { counted, homeTenant, messageOf, sum } from '@meridian/topology'
 import { refreshView } from '../assumptions/refresh-view.ts'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
@@ -45,8 +45,8 @@ export async function findTraces(db: Database, tenant: string): Promise<Traces> 
   const counts = await countRows(db, tenant)
   return {
     tables: counts.size,
-    rows: counts.values().reduce((a, b) => a + b, 0),
-    directoryRows: (await countDirectoryRows(db, tenant)).values().reduce((a, b) => a + b, 0),
+    rows: sum(counts.values()),
+    directoryRows: sum((await countDirectoryRows(db, tenant)).values()),
     quarantineEntries: (await entriesWith(db, tenant)).length,
     claims: await countClaims(db, tenant),
   }

@@ -1,3 +1,5 @@
+import { sum } from '@meridian/topology'
+
 // Plans the moves that even out a group of databases, so that one does not fill up while another stays empty. If database a
 // has tenants that weigh 60, 25, 10 and 5, and b has none, then 25, 10 and 5 move. A "weight" is a size or a rate of
 // transactions. Heavy tenants are tried first, because each move pauses a tenant and may add two ranges.
@@ -36,8 +38,7 @@ export interface BalancePlan {
   readonly shortages: ReadonlySet<string>
 }
 
-export const meanOf = (totals: ReadonlyMap<string, number>): number =>
-  totals.values().reduce((sum, each) => sum + each, 0) / totals.size
+export const meanOf = (totals: ReadonlyMap<string, number>): number => sum(totals.values()) / totals.size
 
 export function isBalanced(totals: ReadonlyMap<string, number>, tolerance = TOLERANCE): boolean {
   const mean = meanOf(totals)

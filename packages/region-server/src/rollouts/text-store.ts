@@ -6,6 +6,7 @@ import {
   integer,
   MeridianError,
   RecordCodec,
+  sum,
   TEXT_INDEX_PREFIX,
   TEXT_LIMITS,
   TEXT_PREFIX,
@@ -49,7 +50,7 @@ export class TextStore {
     const fits = async (): Promise<boolean> => {
       const sizes = new Map([...(await this.#index(signal))].map(([digest, { bytes }]) => [digest, bytes]))
       for (const each of texts) sizes.set(digestOf(each), each.length)
-      return sizes.size <= REGION_TEXTS_MAX && sizes.values().reduce((a, b) => a + b, 0) <= REGION_BYTES_MAX
+      return sizes.size <= REGION_TEXTS_MAX && sum(sizes.values()) <= REGION_BYTES_MAX
     }
     if (!(await fits()) && !(await this.collect(signal).then(fits)))
       throw new MeridianError(

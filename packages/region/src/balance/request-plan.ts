@@ -1,6 +1,7 @@
+import { sum } from '@meridian/topology'
 import type { AssignedShard, NodeId, NodeRecord, ShardId, Spread, ZoneId } from '@meridian/topology'
 import { zoneRank } from './balance-plan.ts'
-import { rateText, sum } from '../load/shard-load.ts'
+import { rateText } from '../load/shard-load.ts'
 
 /** A shard with at least this many requests per second is busy. It is placed by its requests, and all others by their number. */
 export const BUSY_PER_S = 20

@@ -1,6 +1,5 @@
-import { allowedRegions, formatMs, loadPolicyOf, mayHold } from '@meridian/topology'
+import { allowedRegions, formatMs, loadPolicyOf, mayHold, sum } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
-import { sum } from './shard-load.ts'
 
 /** A range with fewer writes per second stays where it is. */
 const WRITES_PER_S_MIN = 1

@@ -11,6 +11,7 @@ import {
   shardAt,
   shardCount,
   shardEnd,
+  sum,
 } from '@meridian/topology'
 import type { Key, NodeId, Page, RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import type { Journal } from '../explain/recent-decisions.ts'
@@ -23,7 +24,7 @@ import type { DemandWorld, Placement } from './demand-plan.ts'
 import { LoadSurvey } from './load-survey.ts'
 import type { AskLoad, LoadSurveyOptions } from './load-survey.ts'
 import { excessOf, mergeReason } from './resize-plan.ts'
-import { sum, WINDOW } from './shard-load.ts'
+import { WINDOW } from './shard-load.ts'
 import type { ShardLoad } from './shard-load.ts'
 import { BUSY_PER_S } from '../balance/request-plan.ts'
 

@@ -1,6 +1,6 @@
-import { getOrInsert, shardIdParts } from '@meridian/topology'
+import { getOrInsert, shardIdParts, sum } from '@meridian/topology'
 import type { RangeId, ShardId } from '@meridian/topology'
-import { sum, WINDOW } from './shard-load.ts'
+import { WINDOW } from './shard-load.ts'
 import type { ShardLoad } from './shard-load.ts'
 
 /** Regions whose writes a row can tell apart. */

@@ -1,4 +1,5 @@
 import type { ShardCounts } from '@meridian/protocol'
+import { sum } from '@meridian/topology'
 
 /** Measurements over which rates are averaged. Nothing is decided by a rate before there are that many. */
 export const WINDOW = 6
@@ -27,8 +28,6 @@ export interface ShardLoad extends ShardReport {
 }
 
 const UNMEASURED = { measurements: 0, rates: [], requestsPerS: 0, peakPerS: 0, writesPerS: new Map<string, number>() }
-
-export const sum = (numbers: readonly number[]): number => numbers.reduce((total, each) => total + each, 0)
 
 const requestsOf = ({ reads, writes }: ShardCounts): number => reads + sum(Object.values(writes))
 

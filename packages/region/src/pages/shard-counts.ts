@@ -1,4 +1,4 @@
-import { factsOf, getOrInsert } from '@meridian/topology'
+import { factsOf, getOrInsert, sum } from '@meridian/topology'
 import type { NodeId, NodeLoads, NodeRecord, Page } from '@meridian/topology'
 
 /** How many shards a node leads, in any of its lives, and holds. Those of ranges that the region only follows count too. */
@@ -45,7 +45,7 @@ export class ShardCounts {
 
   holdings(node: NodeId): NodeHoldings {
     const { held, ledByEpoch } = this.#nodes.get(node) ?? noCounts()
-    return { led: ledByEpoch.values().reduce((sum, shards) => sum + shards, 0), held }
+    return { led: sum(ledByEpoch.values()), held }
   }
 
   /** The replicas of the node in pages that the region owns. */

@@ -12,7 +12,7 @@ import type { Socket } from 'node:net'
 import { dialHost, PROXY_PROCESSES_MAX, splitHostPort, tcpOpen } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
 import type { PostgresProxy } from '@meridian/postgres-proxy'
-import { MeridianError, messageOf } from '@meridian/topology'
+import { MeridianError, messageOf, sum } from '@meridian/topology'
 import { listening } from '../monitoring/serve.ts'
 import { COUNT_BYTES, COUNT_REQUEST, isAbsent, SiblingSessions } from './sibling-sessions.ts'
 
@@ -91,7 +91,7 @@ export class SharedPort implements Disposable {
   async placesAtSiblings(processes: number): Promise<number> {
     this.#processes = Math.max(this.#processes, processes)
     const counts = await Promise.all(this.#siblings.slice(0, this.#processes - 1).map((sibling) => sibling.count()))
-    return counts.reduce((sum, count) => sum + count, 0)
+    return sum(counts)
   }
 
   [Symbol.dispose](): void {

@@ -1,3 +1,5 @@
+import { sum } from '@meridian/topology'
+
 /** Fixed forms instead of locale ones: the same results must give the same bytes on every machine. */
 export const ms = (value: number | null, digits = 1): string =>
   value === null || !Number.isFinite(value)
@@ -16,7 +18,7 @@ export const ratio = (value: number | null, digits = 3): string =>
 /** A coordinate in a picture. */
 export const px = (value: number): string => String(Math.round(value * 10) / 10)
 
-export const mean = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0) / values.length
+export const mean = (values: readonly number[]): number => sum(values) / values.length
 
 /** Round numbers from 0 to at least `max`; the last one is the end of the axis. */
 export function axisTicks(max: number, wanted = 5): readonly number[] {

@@ -1,6 +1,6 @@
 import { fromWireRange } from '@meridian/protocol'
 import type { RangeDemand } from '@meridian/protocol'
-import { formatByteSize, formatKey, MeridianError } from '@meridian/topology'
+import { formatByteSize, formatKey, MeridianError, sum } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 import { tableLines } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
@@ -38,7 +38,7 @@ export function demandLines(ranges: readonly RangeDemand[], layout: Layout): str
 
 /** `us-east 80 %, eu-west 20 %`. */
 function writersText(writesPerS: RangeDemand['writesPerS']): string {
-  const total = Object.values(writesPerS).reduce((sum, perS) => sum + perS, 0)
+  const total = sum(Object.values(writesPerS))
   return Object.entries(writesPerS)
     .filter(([, perS]) => perS > total / 100)
     .toSorted(([, a], [, b]) => b - a)

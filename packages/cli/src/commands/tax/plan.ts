@@ -1,7 +1,7 @@
 import { loadLatencyTable } from '@meridian/deploy'
 import { planVoters, rankVoterSets } from '@meridian/tax'
 import type { LatencyTable, LeaderPlan, PlanObjective, PlanWorld, VoterPlan } from '@meridian/tax'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, sum } from '@meridian/topology'
 
 export interface PlanQuestion {
   /** Round trips, in any format that `loadLatencyTable` reads. */
@@ -84,7 +84,7 @@ export async function planOf(question: PlanQuestion): Promise<PlanAnswer> {
   }
   const chosen = choiceOf(named ?? first.voters)
   const { leaders, without } = planVoters({ ...world, voters: chosen.voters })
-  const total = [...demand.values()].reduce((sum, weight) => sum + weight, 0)
+  const total = sum(demand.values())
   return {
     table,
     objective,

@@ -1,11 +1,11 @@
 import { readInstallation } from '@meridian/postgres'
 import { awaitGlobalRows, exportTenant, findGlobalReferences } from '@meridian/postgres/tenant-data'
-import { counted } from '@meridian/topology'
+import { counted, sum } from '@meridian/topology'
 import { confirm } from '../../input/confirm.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { typedAddress } from '../postgres/databases.ts'
-import { openDatabases, residencyWarning, sum, withTenant } from './tenant-databases.ts'
+import { openDatabases, residencyWarning, withTenant } from './tenant-databases.ts'
 import type { TenantDataOptions } from './tenant-databases.ts'
 import type { TenantPath } from './tenant-path.ts'
 

@@ -166,5 +166,3 @@ export const residencyWarning = ({ name, residency }: LocatedTenant, folder: str
   residency.length === 0
     ? ''
     : `The rows of ${name} must stay in ${residency.join(', ')}. Make sure that this machine and ${folder} are there.`
-
-export const sum = (numbers: Iterable<number>): number => [...numbers].reduce((a, b) => a + b, 0)
