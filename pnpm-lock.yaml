@@ -839,7 +839,11 @@ importers:
         specifier: workspace:*
         version: link:../testkit
 
-  packages/loop: {}
+  packages/loop:
+    dependencies:
+      '@meridian/topology':
+        specifier: workspace:*
+        version: link:../topology
 
   packages/operations:
     dependencies:

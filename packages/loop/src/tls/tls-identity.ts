@@ -4,6 +4,7 @@ import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { checkServerIdentity } from 'node:tls'
 import type { PeerCertificate } from 'node:tls'
+import { certificatesIn } from '@meridian/topology'
 import type { Logger } from '../logger.ts'
 import { readFileUpTo } from '../read-file.ts'
 
@@ -178,22 +179,17 @@ function checked({ ca, cert, key }: TlsPems, folder: string): TlsPems {
   return { ca, cert, key }
 }
 
-const pemsIn = (ca: Buffer): X509Certificate[] =>
-  (ca.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map(
-    (pem) => new X509Certificate(pem),
-  )
-
 /** Whether a new `ca.crt` lacks the key of a root of the old one. */
 export function hasRetiredRoot(before: Buffer, after: Buffer): boolean {
-  const kept = pemsIn(after)
-  return pemsIn(before).some(
+  const kept = certificatesIn(after.toString())
+  return certificatesIn(before.toString()).some(
     (old) => old.subject === old.issuer && !kept.some(({ publicKey }) => publicKey.equals(old.publicKey)),
   )
 }
 
 /** etcd and NATS accept a chain that ends at any CA of the file. OpenSSL, and so Node, accepts only one that ends at a root. */
 function checkRoots(ca: Buffer, path: string): void {
-  const trusted = pemsIn(ca)
+  const trusted = certificatesIn(ca.toString())
   if (trusted.some(({ subject, issuer }) => subject === issuer)) return
   const last = trusted.at(-1)
   if (last === undefined) throw new Error(`${path} has no certificate in PEM format`)
