@@ -2,6 +2,7 @@ import type { QueryResult, QueryResultRow } from 'pg'
 import type { Database } from '../../db/connection.ts'
 import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { Relation } from '../../setup/catalog.ts'
+import { differingBuckets, digestSql } from '../row-buckets.ts'
 import type { Sides } from '../stall/trial.ts'
 
 // Keeps a region from fetching millions of global rows that it already has. Example: eu-west takes over as the home, and
@@ -39,7 +40,7 @@ const bucketOf = ({ key, columns }: Selection): string => `(hashtext(${textOf(ke
 /** `offset` makes PostgreSQL print each row only once, and keeps it from sorting whole rows. */
 const bucketsSql = (selection: Selection, condition: string): string => `
   select bucket, sum(digest)::text as digest, sum(bytes)::float8 as bytes from (
-    select bucket, ('x' || left(md5(image), 16))::bit(64)::bigint as digest, octet_length(image) as bytes from (
+    select bucket, ${digestSql('md5(image)')} as digest, octet_length(image) as bytes from (
       select ${bucketOf(selection)} as bucket, ${textOf(selection.columns)} as image
       from ${quoteTable(selection.table)} where ${condition} offset 0) images offset 0) digests
   group by bucket`
@@ -94,12 +95,12 @@ export async function narrowToDifferences(
   ])
   return selections.flatMap((selection, at) => {
     const [own, theirs] = [byNumber(here[at]), byNumber(there[at])]
-    const all = new Set([...own.keys(), ...theirs.keys()])
-    const unequal = [...all].filter((bucket) => own.get(bucket)?.digest !== theirs.get(bucket)?.digest)
+    const unequal = differingBuckets(own, theirs)
     if (unequal.length === 0) return []
     const bytes = unequal.reduce((sum, bucket) => sum + (theirs.get(bucket)?.bytes ?? 0), 0)
+    const hasEqual = own.keys().some((bucket) => own.get(bucket)?.digest === theirs.get(bucket)?.digest)
     const narrowed = (condition: string): string =>
-      unequal.length === all.size ? condition : `(${condition}) and ${bucketOf(selection)} = any('{${unequal.join()}}')`
+      hasEqual ? `(${condition}) and ${bucketOf(selection)} = any('{${unequal.join()}}')` : condition
     const { condition, sourceCondition } = selection
     return [{ ...selection, condition: narrowed(condition), sourceCondition: narrowed(sourceCondition), bytes }]
   })

@@ -1,6 +1,6 @@
 import { isLockTimeout } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { BUCKETS } from './table-rows.ts'
+import { differingBuckets } from '../row-buckets.ts'
 import type { Checksums, Digest, RowValues, TableRows } from './table-rows.ts'
 
 // Finds the rows of a table that differ between the owner, which writes them, and a standby, which replicates them,
@@ -127,9 +127,7 @@ async function unequalBuckets(
 ): Promise<{ atOwner: Checksums; atStandby: Checksums; buckets: number[] }> {
   const [atOwner, early] = await Promise.all([table.checksums(owner), table.checksums(standby)])
   const unequal = ({ buckets }: Checksums): number[] =>
-    Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
-      (bucket) => atOwner.buckets.get(bucket)?.digest !== buckets.get(bucket)?.digest,
-    )
+    differingBuckets(atOwner.buckets, buckets).toSorted((a, b) => a - b)
   if (unequal(early).length === 0) return { atOwner, atStandby: early, buckets: [] }
   await caughtUp()
   const isSmall = atOwner.parts.values().reduce((sum, { count }) => sum + count, 0) < SMALL_ROWS

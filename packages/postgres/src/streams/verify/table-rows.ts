@@ -3,10 +3,10 @@ import type { Database } from '../../db/connection.ts'
 import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { Column, Relation, UniqueIndex } from '../../setup/catalog.ts'
 import { readUniqueRules } from '../../setup/check/unique-rules.ts'
+import { digestSql } from '../row-buckets.ts'
 
 // The queries with which a table is compared between two databases, from coarse to fine: one checksum, a checksum for
-// each hash bucket of row keys, a digest for each row, and the values. Checksums are sums of MD5 prefixes, so row order
-// does not matter.
+// each hash bucket of row keys, a digest for each row, and the values.
 
 /** A key, as the text of a JSON object, and the digest of the rows that have it. */
 export interface Digest {
@@ -23,7 +23,7 @@ export type Checksums = Readonly<
 /** Values as PostgreSQL prints them, by column. */
 export type RowValues = Readonly<Record<string, string | null>>
 
-export const BUCKETS = 1_024
+const BUCKETS = 1_024
 const FETCH_ROWS = 5_000
 /** The key of a row in a table without a unique key. */
 const WHOLE_ROW = 'md5 of the row'
@@ -32,8 +32,7 @@ const WHOLE_ROW = 'md5 of the row'
 export const SAME_TEXT = `set timezone = 'GMT'; set datestyle = 'ISO, YMD'; set intervalstyle = 'postgres';
   set extra_float_digits = 3; set bytea_output = 'hex'; set lc_monetary = 'C'`
 
-const numberOf = (md5: string): string => `('x' || left(${md5}, 15))::bit(60)::bigint`
-const sumOf = (md5: string): string => `sum(${numberOf(md5)})::text`
+const sumOf = (md5: string): string => `sum(${digestSql(md5)})::text`
 
 /**
  * Whether a column's values survive a round trip through JSON. Arrays, `json` and extension types may not, so they go
@@ -166,7 +165,7 @@ export class TableRows {
 
   /** Each row's `digest` and `part`, and one more column. `offset` keeps PostgreSQL from sorting whole rows to group them. */
   #fromDigests(column: string, condition = 'true'): string {
-    return `from (select ${column}, ${this.#part} as part, ${numberOf(this.#md5)} as digest
+    return `from (select ${column}, ${this.#part} as part, ${digestSql(this.#md5)} as digest
       ${this.#from} and ${condition} offset 0) digests`
   }
 
