@@ -1,11 +1,10 @@
 // Constants, builders and parsers for the messages of PostgreSQL's wire protocol, version 3. A "whole" message includes its
 // header.
 
-import { reasonDetail, reasonIn } from '@meridian/postgres/routing'
+import { errorFields, HEADER_BYTES, message, reasonDetail, reasonIn } from '@meridian/postgres/routing'
 import { SqlError, SQLSTATE, violation } from './sql-error.ts'
 
-/** The type byte and the length. */
-export const HEADER_BYTES = 5
+export { errorFields, HEADER_BYTES, message, packet } from '@meridian/postgres/routing'
 
 const byte = (letter: string): number => letter.charCodeAt(0)
 
@@ -70,12 +69,6 @@ export const IN_TRANSACTION = byte('T')
 /** The status in an aborted transaction. */
 export const FAILED = byte('E')
 
-/**
- * A number is an Int32, and a string ends with a zero. A string has one character for each byte (latin1), here and in
- * `Fields`, so that text passes unchanged in every client encoding.
- */
-type Field = number | string | Uint8Array
-
 export const int16 = (value: number): Buffer => Buffer.of(value >> 8, value & 0xff)
 
 /** The bytes of `text` in UTF-8, as a string field. */
@@ -86,24 +79,6 @@ export function asText(bytes: string, what: string): string {
   const text = Buffer.from(bytes, 'latin1').toString()
   if (asBytes(text) !== bytes) throw new SqlError(SQLSTATE.invalidValue, `${what} is not valid UTF-8`)
   return text
-}
-
-/** A length and fields: the form of the first packet of a connection. */
-export function packet(...fields: readonly Field[]): Buffer {
-  const bytes = Buffer.concat([0, ...fields].map(encoded))
-  bytes.writeInt32BE(bytes.length)
-  return bytes
-}
-
-export const message = (type: number, ...fields: readonly Field[]): Buffer =>
-  Buffer.concat([Buffer.of(type), packet(...fields)])
-
-function encoded(field: Field): Uint8Array {
-  if (typeof field === 'string') return Buffer.from(`${field}\0`, 'latin1')
-  if (typeof field !== 'number') return field
-  const bytes = Buffer.alloc(4)
-  bytes.writeInt32BE(field | 0)
-  return bytes
 }
 
 export const FLUSH = message(CLIENT.flush)
@@ -124,15 +99,6 @@ export function errorResponse(
   if (hint !== undefined) fields.push(`H${hint}`)
   const type = severity === 'WARNING' ? SERVER.notice : SERVER.error
   return message(type, ...fields.map((field) => asBytes(field.replaceAll('\0', ''))), '')
-}
-
-/** Returns the fields of a whole ErrorResponse or NoticeResponse, by their letters. */
-export function errorFields(whole: Buffer): Map<string | undefined, string> {
-  const fields = new Fields(whole)
-  const found = new Map<string | undefined, string>()
-  for (let field = fields.string(); field !== ''; field = fields.string())
-    found.set(field[0], Buffer.from(field.slice(1), 'latin1').toString())
-  return found
 }
 
 /** Parses a whole ErrorResponse. */
@@ -169,7 +135,7 @@ function longString(bytes: Buffer, start: number, end: number): string {
   return known.text
 }
 
-/** Reads the fields of one message in order. Each method throws SqlError if the message ends too early. */
+/** Reads the fields of one message in order, strings as latin1. Each method throws SqlError if the message ends too early. */
 export class Fields {
   readonly #bytes: Buffer
   #at: number

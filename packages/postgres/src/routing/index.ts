@@ -4,6 +4,7 @@
 
 export { reasonDetail, reasonIn } from '../db/refusal-text.ts'
 export type { RefusalText } from '../db/refusal-text.ts'
+export { errorFields, HEADER_BYTES, message, packet } from '../db/wire-format.ts'
 export { refusal, REFUSALS, ROUTES } from './reasons.ts'
 export type { Refusal, RefusalName, RouteName } from './reasons.ts'
 export { route } from './route.ts'

@@ -1,31 +1,20 @@
 import pg from 'pg'
 import type { Client, Connection } from 'pg'
 import type { Database } from '../../db/connection.ts'
-
-const HEADER_BYTES = 5
+import { errorFields, HEADER_BYTES, message } from '../../db/wire-format.ts'
 
 /** The type byte of a PostgreSQL protocol message, such as `E` for ErrorResponse. */
-export const typeOf = (message: Buffer): string => message.toString('latin1', 0, 1)
+export const typeOf = (whole: Buffer): string => whole.toString('latin1', 0, 1)
 
-export function wireMessage(type: string, body: string): Buffer {
-  const bytes = Buffer.from(`${type}....${body}`)
-  bytes.writeInt32BE(bytes.length - 1, 1)
-  return bytes
-}
+export const wireMessage = (type: string, body: string): Buffer => message(type.charCodeAt(0), Buffer.from(body))
 
 export const queryOf = (sql: string): Buffer => wireMessage('Q', `${sql}\0`)
 
-const textsOf = (message: Buffer): string[] => message.toString('utf8', HEADER_BYTES).split('\0')
-
 /** The error among the messages, with its SQLSTATE. */
 export function errorIn(answer: readonly Buffer[]): (Error & { readonly code: string }) | undefined {
-  const error = answer.find((message) => typeOf(message) === 'E')
-  if (error === undefined) return undefined
-  const field = (name: string): string =>
-    textsOf(error)
-      .find((text) => text.startsWith(name))
-      ?.slice(1) ?? ''
-  return Object.assign(new Error(field('M')), { code: field('C') })
+  const error = answer.find((whole) => typeOf(whole) === 'E')
+  const fields = error && errorFields(error)
+  return fields && Object.assign(new Error(fields.get('M') ?? ''), { code: fields.get('C') ?? '' })
 }
 
 const ignore = (): void => {}
@@ -96,7 +85,7 @@ export class Wire {
   /** Runs SQL, and parses the last single-column row of the response as JSON. Returns null if there is no such row. */
   async ask<T>(sql: string): Promise<T> {
     const answer = await this.run(sql)
-    const row = answer.findLast((message) => typeOf(message) === 'D' && message.readInt16BE(HEADER_BYTES) === 1)
+    const row = answer.findLast((whole) => typeOf(whole) === 'D' && whole.readInt16BE(HEADER_BYTES) === 1)
     // The value follows the column count (2 bytes) and its own length (4 bytes).
     const parsed: T = JSON.parse(row?.toString('utf8', HEADER_BYTES + 6) || 'null')
     return parsed
@@ -126,12 +115,12 @@ export class Wire {
 
   #takeMessage(bytes: number): void {
     const all = (this.#unread.length === 1 && this.#unread[0]) || Buffer.concat(this.#unread)
-    const message = all.subarray(0, bytes)
+    const whole = all.subarray(0, bytes)
     this.#unread = [all.subarray(bytes)]
-    if (typeOf(message) === 'S') {
-      const [name = '', text = ''] = textsOf(message)
+    if (typeOf(whole) === 'S') {
+      const [name = '', text = ''] = whole.toString('utf8', HEADER_BYTES).split('\0')
       this.parameters.set(name, text)
-    } else if (typeOf(message) === 'Z') this.status = message.toString('latin1', HEADER_BYTES)
-    else this.#answer.push(message)
+    } else if (typeOf(whole) === 'Z') this.status = whole.toString('latin1', HEADER_BYTES)
+    else this.#answer.push(whole)
   }
 }

@@ -1,3 +1,4 @@
+import { HEADER_BYTES } from '../../../db/wire-format.ts'
 import { errorIn, typeOf, wireMessage } from '../wire.ts'
 import { areAllEqual } from './equalize.ts'
 
@@ -7,7 +8,6 @@ import { areAllEqual } from './equalize.ts'
 
 type Answer = readonly Buffer[]
 
-const HEADER_BYTES = 5
 /** The SQLSTATE classes for bad data and violated constraints. */
 const ABOUT_ROWS = /^2[23]/
 
