@@ -20,6 +20,7 @@ import type { ReadLease } from './fence-watch.ts'
 import { keyNamesOf } from './login/key-names.ts'
 import type { KeyNames } from './login/key-names.ts'
 import { Link } from './meter/link.ts'
+import { nextWake } from './next-wake.ts'
 import { TypeLists } from './oids/type-lists.ts'
 import { OwnConnections } from './own-connections.ts'
 import type { OwnerRegion, Routes, ServedKeyspace } from './routes.ts'
@@ -373,17 +374,7 @@ export class Destinations implements Disposable {
 
   /** Resolves when the map changes, a fence opens, `ms` have passed, or `signal` aborts. */
   changed(ms: number, signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        clearTimeout(timer)
-        signal.removeEventListener('abort', wake)
-        this.#waiting.delete(wake)
-        resolve()
-      }
-      const timer = setTimeout(wake, signal.aborted ? 0 : ms)
-      signal.addEventListener('abort', wake)
-      this.#waiting.add(wake)
-    })
+    return nextWake(this.#waiting, ms, signal)
   }
 
   /** Calls `listener` whenever `changed` would wake. */

@@ -12,6 +12,7 @@ import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { CopyStatus } from '@meridian/postgres'
 import { CATALOG_FINGERPRINT_SQL } from '@meridian/postgres/statements'
+import { nextWake } from '../../next-wake.ts'
 import type { Row } from '../../server-connection.ts'
 import { VisibleCommits } from './visible-commits.ts'
 
@@ -301,17 +302,7 @@ export class CopyWatch {
     this.#hasWriter ||= who === 'writer'
     if (this.#isInstalled && isDue) this.#poll(this.#needsFingerprint)
     else if (this.#needsFingerprint && isDue) this.#readFingerprint()
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        clearTimeout(timer)
-        signal.removeEventListener('abort', wake)
-        this.#listeners.delete(wake)
-        resolve()
-      }
-      const timer = setTimeout(wake, signal.aborted ? 0 : ms)
-      signal.addEventListener('abort', wake)
-      this.#listeners.add(wake)
-    })
+    return nextWake(this.#listeners, ms, signal)
   }
 
   #poll(mayReadFingerprint: boolean): void {
