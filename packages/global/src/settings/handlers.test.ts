@@ -1,3 +1,4 @@
+import { SETTINGS_KEY } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { call, EU, openOperationRig, sightOf } from '../../test/operation-rig.ts'
 import { settingsHandlers } from './handlers.ts'
@@ -36,4 +37,13 @@ it('a change of the settings compares what the caller saw, changes only the name
     revision,
     earlier: [BEGUN],
   })
+})
+
+it('a server gets the stored settings, and never its own in place of ones that it cannot read', async () => {
+  await using rig = await openOperationRig()
+  await openSettings(rig.store, BEGUN, call.signal)
+  expect(await openSettings(rig.store, { ...BEGUN, regionLeaseMs: 20_000 }, call.signal)).toMatchObject(BEGUN)
+  const put = { kind: 'put', key: SETTINGS_KEY, value: Buffer.from('{}') } as const
+  await rig.store.txn({ guards: [], operations: [put] }, call.signal)
+  await expect(openSettings(rig.store, BEGUN, call.signal)).rejects.toMatchObject({ code: 'VERSION_MISMATCH' })
 })
