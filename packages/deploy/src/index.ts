@@ -6,6 +6,7 @@ export type { LeaderSettings } from './leader-settings.ts'
 export { DEFAULT_TIMING, moratoriumTimingOf } from './timing.ts'
 export type { Timing } from './timing.ts'
 export {
+  bindingDifferences,
   differenceText,
   parseSetting,
   SETTING_NAMES,
@@ -17,7 +18,6 @@ export {
 } from './shared-settings.ts'
 export type { SettingDifference, SettingName } from './shared-settings.ts'
 export { BACKUP_SECRETS_FOLDER, scheduleTexts } from './backup-places.ts'
-export { formatDuration, parseDuration } from './duration.ts'
 export { dialHost, hostPort, splitHostPort } from './host.ts'
 export {
   BASE_PORT_MAX,

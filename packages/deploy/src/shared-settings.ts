@@ -1,6 +1,5 @@
-import { MeridianError } from '@meridian/topology'
+import { formatDuration, MeridianError, parseDuration } from '@meridian/topology'
 import type { SettingsRecord, SharedSettings } from '@meridian/topology'
-import { formatDuration, parseDuration } from './duration.ts'
 import type { ProcessConfig } from './process-config.ts'
 import { moratoriumComplaint } from './timing.ts'
 
@@ -64,6 +63,13 @@ export function settingDifferences(file: SharedSettings, world: SettingsRecord):
     return [{ name, ...texts, outdated: world.earlier.some((before) => settingText(before, name) === texts.file) }]
   })
 }
+
+/**
+ * The differences that a file has to correct. Nodes and agents read `maxClockOffset` from their files, and `moratorium` decides
+ * which timing a file may have. A lease in a file is only the first value of a new cluster.
+ */
+export const bindingDifferences = (file: SharedSettings, world: SettingsRecord): readonly SettingDifference[] =>
+  settingDifferences(file, world).filter(({ name }) => name === 'maxClockOffset' || name === 'moratorium')
 
 /** One sentence with the setting, both values, the file and what to do. */
 export function differenceText({ name, file, world }: SettingDifference, path: string): string {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { decodeText, messageOf } from '@meridian/topology'
-import { Refusal } from './problem.ts'
+import { Refusal } from '../definitions/problem.ts'
 
 // Reads and checksums migration files for `meridian schema apply`. The checksum detects edits to a file that was already
 // applied. A `Refusal` is an error that the caller reports to the user with the file's name.
