@@ -10,7 +10,6 @@ import { worldDefaults } from '../../packages/server/src/world.ts'
 import { RELEASE } from '../../packages/topology/src/index.ts'
 import { meridian } from '../../tests/support/meridian.ts'
 import { MAIN } from '../../tests/support/program.ts'
-import { startReceiver } from '../../tests/support/webhook-receiver.ts'
 import { tempDir } from '../../packages/testkit/src/index.ts'
 import { commandFields, missingFields, routeFields } from './json-fields.ts'
 import { pinnedNode } from './pinned-node.ts'
@@ -25,10 +24,8 @@ const FORMATS = readdirSync(STORED)
   .toSorted((a, b) => a - b)
 const NEWEST = FORMATS.at(-1)
 const FIRST_WITH_BACKUP = 3
-/** Its events are in the global tier, and move when it is finalized. */
+/** Its events are in the global tier, and move when it starts. */
 const GLOBAL_EVENTS = 4
-/** The secrets of its webhooks are in the global tier, and move when it is finalized. */
-const GLOBAL_SECRETS = 6
 const SLOW = { timeout: 400_000 }
 
 /** Starts the stored cluster with this source, and with the topology file of the release that wrote it. */
@@ -69,7 +66,7 @@ it.each(FORMATS.filter((format) => format < FIRST_WITH_BACKUP))(
     const { run } = cluster
     await expectSample(run)
     expect(await run('shard', 'list', 'shop')).toMatchObject({ shards: SAMPLE.shards.map((start) => ({ start })) })
-    await run('upgrade', 'finalize')
+    expect(await run('upgrade', 'finalize')).toMatchObject({ after: RELEASE.format })
     await run('put', 'shop/new', 'row')
     expect(await run('get', 'shop/new')).toMatchObject({ value: 'row' })
   },
@@ -90,21 +87,15 @@ it.each(WITH_BACKUP)('a cluster and a backup of format %i open whole', SLOW, asy
 
   const events = async () => ((await run('events', '--limit', '2000')) as { events: unknown[] }).events
   const earlier = format === GLOBAL_EVENTS ? await events() : []
-  if (format === GLOBAL_EVENTS) {
-    expect(earlier).not.toEqual([])
-    await run('upgrade', 'finalize')
-  }
-
-  using receiver = await startReceiver()
-  if (format === GLOBAL_SECRETS) {
-    await run('webhooks', 'set', 'pager', receiver.url)
-    expect(await run('upgrade', 'finalize')).toMatchObject({ before: format, after: RELEASE.format })
-  }
+  if (format === GLOBAL_EVENTS)
+    expect(earlier).toContainEqual(expect.objectContaining({ id: expect.stringMatching(/^\d+-\d+-/) }))
+  const before = Math.max(format, RELEASE.oldestFormat)
+  expect(await run('upgrade', 'status')).toMatchObject({ clusterVersion: before })
 
   await run('put', 'shop/later', 'not in the backup')
   const [backup = ''] = readdirSync(join(folder, 'backup'))
   await run('backup', 'restore', join(folder, 'backup', backup), '--yes')
   await expectSample(run)
   expect((await events()).slice(0, earlier.length)).toEqual(earlier)
-  if (format === GLOBAL_SECRETS) expect(await run('webhooks', 'test', 'pager')).toMatchObject({ delivered: true })
+  expect(await run('upgrade', 'finalize')).toMatchObject({ after: RELEASE.format })
 })

@@ -1,4 +1,4 @@
-import { ReplicaServiceDefinition } from '@meridian/protocol'
+import { ShardServiceDefinition } from '@meridian/protocol'
 import type { ShardPosition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
@@ -68,7 +68,7 @@ async function positions(
   shardIds: readonly string[],
   signal: AbortSignal,
 ): Promise<readonly ShardPosition[]> {
-  const client = clientOf(ReplicaServiceDefinition, pool.channel(address))
+  const client = clientOf(ShardServiceDefinition, pool.channel(address))
   const found: ShardPosition[] = []
   for (let from = 0; from < shardIds.length; from += SHARDS_PER_CALL) {
     const some = shardIds.slice(from, from + SHARDS_PER_CALL)

@@ -61,7 +61,7 @@ export async function openRolloutWorld(names: readonly RegionId[]) {
     nodeLeaseMs: 4000,
     maxClockOffsetMs: 500,
     moratorium: false,
-    clusterVersion: 4,
+    clusterVersion: 7,
     earlier: [],
   }
   await store.txn(

@@ -1,8 +1,9 @@
-import { EventServiceDefinition, UpgradeServiceDefinition, WebhookServiceDefinition } from '@meridian/protocol'
+import { EventServiceDefinition, WebhookServiceDefinition } from '@meridian/protocol'
 import type { ClusterEvent } from '@meridian/protocol'
 import type { Operation } from '@meridian/store'
-import { EMPTY_KEY, keyspaceName, operationId, RELEASE } from '@meridian/topology'
+import { EMPTY_KEY, keyspaceName, operationId } from '@meridian/topology'
 import { expect, test } from 'vitest'
+import { storeAsOld } from './cluster/old-cluster.ts'
 import { PROFILES } from './cluster/plan.ts'
 import { SimCluster } from './cluster/sim-cluster.ts'
 import { Processes } from './cluster/start.ts'
@@ -15,7 +16,7 @@ const bySource = (events: readonly ClusterEvent[]) => Object.groupBy(events, ({ 
 const byId = (events: readonly ClusterEvent[]) => events.toSorted((a, b) => a.id.localeCompare(b.id))
 
 /** Three regions with a keyspace each, and a webhook for all types. */
-async function start(release = RELEASE) {
+async function start() {
   const sim = new SimCluster(1, PROFILES.small)
   /** Of the global tier. */
   const commits: (readonly Operation[])[] = []
@@ -37,7 +38,6 @@ async function start(release = RELEASE) {
       if (pager.isUp) got.push(JSON.parse(body))
       return { status: pager.isUp ? 200 : 503 }
     }
-  for (const { region } of sim.plans) processes.releases.set(region, release)
   processes.startAll()
   const clients = sim.plans.map((plan) => processes.startClient(plan, () => {}))
   const { pass, eventually: answer } = waitsOf(sim)
@@ -226,39 +226,30 @@ test('the sender loses its store: another region tells it, and it gets all event
   await expectAllDelivered()
 }, 120_000)
 
-test('at cluster version 5, events leave the global tier; their ids resume, and pending ones are delivered', async () => {
+test('the events of cluster version 4 leave the global tier; their ids resume, and pending ones are delivered', async () => {
   using _ = forgettableSignals()
-  const cluster = await start({ ...RELEASE, version: '0.4.0', format: 4 })
-  const { sim, processes, calls, pager, commits, pass, answer, list, resume } = cluster
-  const eventKeys = (kind: string) =>
-    new Set(commits.flat().flatMap((each) => (each.kind === kind && each.key.startsWith('/events/') ? each.key : [])))
-  pager.isUp = false
-  for (const { region, servers, nodes } of sim.plans) {
-    processes.releases.set(region, RELEASE)
-    for (const name of [...servers, ...nodes]) {
-      processes.stop(name)
-      await pass(3000)
-    }
-  }
-  await pass(5000)
-  const old = await list(0)
-  expect(old.lastEventId).toMatch(/^\d+-\d+-\w+$/)
-  expect(old.events.length).toBeGreaterThan(cluster.got.length)
-  expect(await answer(() => calls.of(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }))).toMatchObject({
-    before: 4,
-    after: RELEASE.format,
+  const { sim, processes, got, commits, pass, answer, list, resume } = await start()
+  const names = sim.plans.flatMap(({ servers, nodes }) => [...servers, ...nodes])
+  for (const name of names) processes.kill(name)
+  const stored = [0, 1, 2].map((number) => {
+    const event = { number, type: 'operation.ended', wallMs: 1000 + number, operation: `old-${number}` }
+    return { kind: 'put', key: `/events/global/${400 + number}`, value: Buffer.from(JSON.stringify(event)) } as const
   })
-  await pass(1000)
-  pager.isUp = true
-  processes.kill(nth(nth(sim.plans, 1).nodes, 0))
-  await pass(30_000)
+  await answer(() => storeAsOld(sim, 4, stored))
+  got.length = 0
+  for (const name of names) processes.start(name)
+  const deleted = () =>
+    commits.flat().flatMap(({ kind, key }) => (kind === 'delete' && key.startsWith('/events/') ? key : []))
+  await pass(90_000, () => deleted().length === stored.length && bySource(got)['old']?.length === stored.length)
+  await pass(10_000)
 
-  expect(eventKeys('put').size).toBeGreaterThan(old.events.length)
-  expect(eventKeys('delete')).toEqual(eventKeys('put'))
-  await cluster.expectAllDelivered()
+  expect(deleted()).toEqual(stored.map(({ key }) => key))
   const all = (await list(1)).events.toReversed()
-  expect(all.slice(0, old.events.length)).toEqual(old.events.toReversed())
-  expect(all.length).toBeGreaterThan(old.events.length)
-  for (const at of [0, 3, old.events.length - 1])
-    expect((await resume(2, nth(all, at).id)).events).toEqual(all.slice(at + 1))
+  const old = all.slice(0, stored.length)
+  expect(old).toMatchObject(
+    [0, 1, 2].map((at) => ({ id: expect.stringMatching(/^\d+-\d+-\w+$/), data: { operation: `old-${at}` } })),
+  )
+  expect(bySource(got)['old']).toEqual(old)
+  for (const [at, { id }] of old.entries()) expect((await resume(2, id)).events).toEqual(all.slice(at + 1))
+  expect(sim.failures).toEqual([])
 }, 120_000)

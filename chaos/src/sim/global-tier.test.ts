@@ -6,14 +6,14 @@ import {
   JobServiceDefinition,
   TenantDataServiceDefinition,
   TenantServiceDefinition,
-  UpgradeServiceDefinition,
   WebhookServiceDefinition,
 } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ServiceDefinition } from '@meridian/rpc'
 import type { Operation } from '@meridian/store'
-import { followedKey, keyOfBytes, PAYLOAD_PREFIX, referencedDigest, RELEASE } from '@meridian/topology'
+import { followedKey, keyOfBytes, PAYLOAD_PREFIX, referencedDigest } from '@meridian/topology'
 import { expect, test, vi } from 'vitest'
+import { storeAsOld } from './cluster/old-cluster.ts'
 import { addressOf, KEYSPACE as keyspace } from './cluster/plan.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { TenantWorld } from './tenants/tenant-world.ts'
@@ -76,7 +76,7 @@ test('the manual explains exactly the allowed keys of the global tier, and serve
 })
 
 /** Three regions, and one record of each kind that the regions keep. */
-async function start(release = RELEASE, followers = [1, 2]) {
+async function start(followers = [1, 2]) {
   const world = new TenantWorld(1)
   const { sim, processes, signal } = world
   /** All that the global tier has committed. */
@@ -96,7 +96,6 @@ async function start(release = RELEASE, followers = [1, 2]) {
       delivered.push(JSON.parse(body).type)
       return { status: 200 }
     }
-  for (const { region } of sim.plans) processes.releases.set(region, release)
   await world.open([], followers)
   const { answer, eventually } = waitsOf(sim)
   const ask = <Service extends ServiceDefinition>(service: Service, at = 2) =>
@@ -220,7 +219,7 @@ test('the regions keep the values, and they survive the loss of the region that 
 test('a region with a new store gets the values back; a value that all have lost is deleted, and says so', async () => {
   using _ = forgettableSignals()
   // Regions that have all lost their stores would wait for each other to take their ranges.
-  const { world, written, ask, answer, list, digests, setWebhook, setPlace } = await start(RELEASE, [])
+  const { world, written, ask, answer, list, digests, setWebhook, setPlace } = await start([])
   const tenants = () => ask(TenantDataServiceDefinition)
   const listErasures = () => answer(tenants().listErasures({ keyspace, pageToken: '' }, CALL))
   await setWebhook('pager')
@@ -272,25 +271,32 @@ test('without a second region, a secret is refused, and another value waits in t
   expect(await digests()).toEqual(['/backups/'])
 })
 
-test('a store of format 6 stays as it is until the upgrade is finalized, and then loses nothing', async () => {
+test('a stopped cluster of version 6 loses nothing, and its values leave the global tier', async () => {
   using _ = forgettableSignals()
-  const cluster = await start({ ...RELEASE, version: '0.7.0', format: 6 })
-  const { world, delivered, ask, eventually, list, fill, finishJob, expectWhole, digests, setPlace } = cluster
+  const cluster = await start()
+  const { world, delivered, eventually, list, fill, finishJob, expectWhole, digests } = cluster
   await fill()
-  await cluster.put(`/tenant-restore/${keyspace}`, '{}')
-  for (const at of [0, 1, 2]) {
-    world.processes.releases.set(world.region(at), RELEASE)
-    for (const name of world.sim.plans[at]?.servers ?? []) world.processes.stop(name)
-    await world.pass(8000)
-    await setPlace({ encrypted: at === 1 }, at)
-    expect(await digests()).toEqual([])
+  const put = (key: string, value: Uint8Array): Operation => ({ kind: 'put', key, value })
+  const old: Operation[] = [put(`/tenant-restore/${keyspace}`, Buffer.from('{}'))]
+  for (const { key } of await list('/')) {
+    if (key.startsWith('/erased/') || key === '/erasure-secret') old.push({ kind: 'delete', key })
+    else if (isPayloadRecord(key))
+      old.push(put(key, (await eventually(() => world.server().globalStore.get(key)))?.value ?? Buffer.of()))
   }
-  expect(await list(`/erased/${keyspace}/${hex('gone-100')}`)).toHaveLength(1)
-  expect(await eventually(() => ask(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }, CALL))).toMatchObject({
-    before: 6,
-    after: RELEASE.format,
-  })
-  await world.pass(3000)
+  for (const tenant of ERASED) {
+    const erasure = { keyspace, tenant, erasedMs: 5, state: 'done' }
+    old.push(put(`/erased/${keyspace}/${hex(tenant)}`, Buffer.from(JSON.stringify(erasure))))
+  }
+  const before = [0, 1, 2].map((at) => world.server(at))
+  for (const at of [0, 1, 2]) world.kill(at)
+  await eventually(() => storeAsOld(world.sim, 6, old))
+  for (const at of [0, 1, 2]) world.start(at)
+  await world.until('a server', () => before.some((server, at) => server !== world.server(at)))
+  // Without the secret, a database would start unchecked, although tenants were erased.
+  const first = before.findIndex((server, at) => server !== world.server(at))
+  expect(world.server(first).globalView.mirror.get('/erasure-secret')).toBeDefined()
+  await world.until('all servers', () => before.every((server, at) => server !== world.server(at)))
+  await world.pass(15_000)
   expect(await digests()).toEqual(DIGESTS)
   expect((await list('/')).map(({ value }) => text(value)).join()).not.toContain(SECRET)
   await cluster.expectNoNames()

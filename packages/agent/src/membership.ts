@@ -22,7 +22,6 @@ import {
   meetsSchema,
   MeridianError,
   nodeEpoch,
-  POOLS_VERSION,
   rangeId,
 } from '@meridian/topology'
 import type {
@@ -282,8 +281,6 @@ export class Membership {
               abilities: [...member.abilities],
               peers: member.peers && { nodeIds: [...member.peers] },
             },
-            // A server that knows no pools would give this node any shard. With this, it refuses the node.
-            oldestFormat: Math.max(release.oldestFormat, POOLS_VERSION),
           }),
         }
         const answer = await api.ask((client) =>

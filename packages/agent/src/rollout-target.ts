@@ -26,7 +26,7 @@ export interface RolloutTargetOptions {
 const CALL_MS = 10_000
 const LEAVE_MS = 1000
 const BACKOFF = { delayMsMin: 100, delayMsMax: 2000 }
-/** Servers of an older release may never know the service. */
+/** For a node whose region has long had no controller. */
 const SLOW_BACKOFF = { delayMsMin: 1000, delayMsMax: 30_000 }
 
 /** Makes a node or an application a target of rollouts. It follows the orders of its region, and reports what it has. */

@@ -3,7 +3,7 @@ import type { Clock, Logger } from '@meridian/loop'
 import { CONFIRM_RANGES_MAX, PlannedStopServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
-import { generation, isMeridianError, messageOf, rangeId } from '@meridian/topology'
+import { generation, messageOf, rangeId } from '@meridian/topology'
 import type { NodeEpoch, NodeId } from '@meridian/topology'
 import { RegionLeases } from './fence/lease-clock.ts'
 import type { RangeGeneration } from './fence/lease-clock.ts'
@@ -113,8 +113,6 @@ export class StopLeases {
         if (await this.#resume(signal)) ended = begun
       } catch (error) {
         signal.throwIfAborted()
-        // A server of 0.5.0 knows no stops.
-        if (isMeridianError(error, 'VERSION_MISMATCH')) ended = begun
         log.debug({ err: error }, 'planned stops not ended yet')
       }
     }

@@ -2,15 +2,12 @@ import {
   fromWireRange,
   toWireLoadPolicy,
   LeadershipServiceDefinition,
-  MapServiceDefinition,
   OwnershipServiceDefinition,
   StatusServiceDefinition,
   TaxServiceDefinition,
-  UpgradeServiceDefinition,
 } from '@meridian/protocol'
 import type { ExplainLeaderResponse, GetStatusResponse, Rtt, ShardRecord, TaxRow, WireRange } from '@meridian/protocol'
-import type { StreamReport } from '@meridian/router'
-import { keyBytes, MeridianError, POOLS_VERSION } from '@meridian/topology'
+import { keyBytes, MeridianError } from '@meridian/topology'
 import type {
   Generation,
   InPool,
@@ -25,7 +22,6 @@ import type {
   Revision,
   ShardId,
 } from '@meridian/topology'
-import { toWireReport } from './position-reports.ts'
 import type { CallOptions, RegionCalls } from './region-calls.ts'
 
 export interface Expected {
@@ -72,13 +68,6 @@ export class Control {
       ...options
     }: CallOptions & InPool & Pick<Residency, 'residency'> & { readonly maxLagMs?: number | 'any' } = {},
   ) {
-    // A server that knows no pools would create the keyspace in the default pool, for good. It would ignore a rule too.
-    const upgrade = (pool ?? residency) && (await this.#calls.of(UpgradeServiceDefinition, options).getUpgrade({}))
-    if (upgrade && upgrade.clusterVersion < POOLS_VERSION)
-      throw new MeridianError(
-        'VERSION_MISMATCH',
-        `${pool ? 'pools' : 'residency'} can be used once every process runs this release and the upgrade is finalized: meridian upgrade status`,
-      )
     return mutated(
       await this.#calls.of(OwnershipServiceDefinition, options).createKeyspace({
         operation,
@@ -265,17 +254,6 @@ export class Control {
   /** Sets the preferred region of the global tier's leader; undefined removes it. Returns before the leader moves. */
   async preferLeader(region: RegionId | undefined, options?: CallOptions): Promise<void> {
     await this.#calls.of(TaxServiceDefinition, options).preferLeader({ region: region ?? '' })
-  }
-
-  /** @deprecated A client reports its positions by itself. */
-  async reportPositions(
-    follower: string,
-    life: string,
-    reports: readonly StreamReport[],
-    options?: CallOptions,
-  ): Promise<void> {
-    const request = { follower, life, positions: reports.map(toWireReport), ended: false }
-    await this.#calls.of(MapServiceDefinition, options).reportPositions(request)
   }
 }
 

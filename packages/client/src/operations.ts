@@ -7,7 +7,6 @@ import {
   UpgradeServiceDefinition,
 } from '@meridian/protocol'
 import type {
-  DrainNodeResponse,
   FailOverRegionResponse,
   FinalizeUpgradeResponse,
   GetEvacuationResponse,
@@ -211,11 +210,6 @@ export class Operations {
         'VERSION_MISMATCH',
         'Only the first range has the policy: the server runs an older version. See meridian upgrade status',
       )
-    if (request.maxLagMs && range?.maxLagMs === undefined)
-      throw new MeridianError(
-        'VERSION_MISMATCH',
-        'The lag limit is not set: the server runs an older version. See meridian upgrade status',
-      )
     return { ...fromWireRange(present(range, 'a policy')), ...(heldMs !== undefined && { heldMs }) }
   }
 
@@ -274,31 +268,6 @@ export class Operations {
   async abortMove(operation: OperationId, region?: RegionId, options?: CallOptions): Promise<ReplicaMove> {
     const { move } = await this.#calls.of(NodeOperationServiceDefinition, options, region).abortMove({ operation })
     return present(move, 'an abort')
-  }
-
-  /** @deprecated Use `beginEvacuation`, which also moves the ranges. */
-  async drainRegion(operation: OperationId, region: RegionId, options?: CallOptions): Promise<void> {
-    await this.#calls.of(RegionServiceDefinition, options).drainRegion({ operation, region })
-  }
-
-  /** @deprecated Use `beginEvacuation` with the verb `return`. */
-  async undrainRegion(region: RegionId, options?: CallOptions): Promise<void> {
-    await this.#calls.of(RegionServiceDefinition, options).undrainRegion({ region })
-  }
-
-  /** @deprecated Use `calls.of(NodeOperationServiceDefinition).drainNode`. */
-  drainNode(
-    node: NodeId,
-    how: { readonly decommission: boolean; readonly force: boolean },
-    region?: RegionId,
-    options?: CallOptions,
-  ): Promise<DrainNodeResponse> {
-    return this.#calls.of(NodeOperationServiceDefinition, options, region).drainNode({ nodeId: node, ...how })
-  }
-
-  /** @deprecated Use `calls.of(NodeOperationServiceDefinition).undrainNode`. */
-  async undrainNode(node: NodeId, region?: RegionId, options?: CallOptions): Promise<void> {
-    await this.#calls.of(NodeOperationServiceDefinition, options, region).undrainNode({ nodeId: node })
   }
 }
 

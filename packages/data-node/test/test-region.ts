@@ -68,7 +68,7 @@ export class TestRegion implements AsyncDisposable {
     epoch: bigint,
     leader: string,
     replicas: readonly string[],
-    more: Partial<Pick<ShardRecord, 'freezeOperation' | 'learners' | 'ownerToken'>> & {
+    more: Partial<Pick<ShardRecord, 'freezeOperation' | 'learners' | 'ownerToken' | 'ownerLeader'>> & {
       readonly prior?: readonly string[]
     } = {},
   ): ShardRecord {
@@ -90,6 +90,7 @@ export class TestRegion implements AsyncDisposable {
       learners: more.learners ?? [],
       prior: places(more.prior ?? []),
       ownerToken: more.ownerToken,
+      ownerLeader: more.ownerLeader,
       origin: '',
     }
     this.#shards.set(shardId, record)

@@ -90,7 +90,6 @@ export { loadLatencyTable, loadWan, wanMatrixOf } from './wan/round-trips-file.t
 export { WanMatrix, loadWanMatrix, parseWanMatrix } from './wan/wan-matrix.ts'
 export type { WanRegion } from './wan/wan-matrix.ts'
 export { fsyncProbe } from './machine/fsync-probe.ts'
-export * from './deprecated.ts'
 export { StartPatience } from './start-patience.ts'
 export {
   firstTopology,

@@ -45,11 +45,6 @@ export class StreamView {
     this.#position = snapshot.position
   }
 
-  /** @deprecated Use `reset`. */
-  take(other: StreamView): void {
-    this.reset(other.snapshot())
-  }
-
   clear(): void {
     this.#records = new Map()
     this.#digest = new MapDigest()

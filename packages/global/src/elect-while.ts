@@ -31,8 +31,6 @@ export async function untilPayloads(
 
 /**
  * Runs `duty` while this server is elected and there is work, until the signal of `campaign` aborts. Nobody campaigns without work.
- *
- * Such work has a role of its own, because an older server may lead the role `authority`, and would never do it.
  */
 export async function electWhile(
   store: Store,

@@ -10,7 +10,7 @@ import {
   EVACUATION_PREFIX,
   EVENT_PREFIXES,
   EVERY_KEY,
-  FIRST_CLUSTER_VERSION,
+  RELEASE,
   FOLLOWED_PREFIX,
   GlobalMap,
   JOB_INPUT_PREFIX,
@@ -233,7 +233,7 @@ export class GlobalView implements Disposable {
    * later format. It only rises, so an old value is safe.
    */
   get clusterVersion(): number {
-    return this.#settings?.clusterVersion ?? FIRST_CLUSTER_VERSION
+    return this.#settings?.clusterVersion ?? RELEASE.oldestFormat
   }
 
   get mirror(): Mirror {

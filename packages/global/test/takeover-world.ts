@@ -17,7 +17,7 @@ const BEGIN = Date.parse('2027-02-28T12:00:00Z')
 const ASKED = { reason: 'cables', operation: '', validateOnly: false }
 
 /** us-east owns a range, and eu-west is its standby. */
-export async function takeoverWorld(clusterVersion = 4, pool?: PoolName, standbys: readonly RegionId[] = [WEST]) {
+export async function takeoverWorld(clusterVersion = 7, pool?: PoolName, standbys: readonly RegionId[] = [WEST]) {
   const clock = new ManualClock()
   const stack = new AsyncDisposableStack()
   const {

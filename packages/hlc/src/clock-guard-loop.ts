@@ -49,11 +49,6 @@ export class ClockGuardLoop {
     return this.#guard.status
   }
 
-  /** @deprecated Use `status`. */
-  get verdict(): ClockStatus {
-    return this.status
-  }
-
   /** Number of jumps so far. Read it when you send the request that renews this process, and pass it to `cleared`. */
   get jumps(): number {
     return this.#guard.jumps

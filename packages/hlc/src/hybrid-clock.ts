@@ -1,10 +1,8 @@
 import { setTimeout as sleepFor } from 'node:timers/promises'
 import { CEILING_AHEAD_MS, CEILING_WINDOW_MS } from './ceiling.ts'
-import { ClockOffsetError } from './deprecated.ts'
 import { ClockBehindError, ClockSuspectError, StampRefusedError } from './errors.ts'
 import { COUNTER_MAX, WALL_MS_MAX, ZERO_TIMESTAMP, assertNumbers, isWallMs, isWriterOrigin } from './timestamp.ts'
 import type { CeilingStore } from './ceiling.ts'
-import type { ReceiveResult } from './deprecated.ts'
 import type { HeldBy } from './errors.ts'
 import type { PhysicalClock } from './physical-clock.ts'
 import type { Timestamp } from './timestamp.ts'
@@ -226,19 +224,6 @@ export class HybridClock {
     }
     this.#tap?.observed(remote, merged ? 'merged' : 'refused', physicalMs)
     return merged
-  }
-
-  /** @deprecated Call `receive`, then `now` if the receipt needs a stamp. */
-  tryReceive(remote: Timestamp): ReceiveResult {
-    if (!this.receive(remote)) {
-      return { ok: false, error: new ClockOffsetError(remote, this.#physicalMs(), this.#maxOffsetMs) }
-    }
-    try {
-      return { ok: true, stamp: this.now() }
-    } catch (error) {
-      if (error instanceof StampRefusedError) return { ok: false, error }
-      throw error
-    }
   }
 
   /**

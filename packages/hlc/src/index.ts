@@ -32,4 +32,3 @@ export { COUNTER_MAX, ORIGIN_LENGTH_MAX, WALL_MS_MAX, ZERO_TIMESTAMP, compareTim
 export type { Timestamp } from './timestamp.ts'
 export { formatTimestamp, parseTimestamp } from './timestamp-text.ts'
 export { decodeTimestamp, encodeTimestamp } from './timestamp-wire.ts'
-export * from './deprecated.ts'

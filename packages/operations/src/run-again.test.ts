@@ -47,7 +47,7 @@ function cluster() {
     },
     operations: {
       upgrade: async () => ({
-        clusterVersion: 1,
+        clusterVersion: 7,
         processes: SERVERS.map((name) => ({ region, kind: 'server', name, version: of(name).version })),
       }),
       plan: async () => [],

@@ -363,9 +363,6 @@ export const ACCESS: AccessTable = {
   MoratoriumService: {
     standStill: { processes: servers, from: ({ region }) => ({ region }) },
   },
-  StandstillService: {
-    standStill: { processes: servers, from: ({ region }) => ({ region }) },
-  },
   ProbeService: {
     probe: { permission: 'status:read', processes: everyProcess },
   },
@@ -439,7 +436,6 @@ export const ACCESS: AccessTable = {
   },
   ShardService: shardCalls,
   ReplicaService: {
-    ...shardCalls,
     seal: replicaItself,
     append: replicaItself,
     fetchLog: { processes: replicas },

@@ -6,14 +6,7 @@ import type { NodeServiceDefinition, PlannedStopServiceDefinition } from '@merid
 import type { RegionView } from '@meridian/region'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, HandlersOf } from '@meridian/rpc'
-import {
-  checkClusterVersion,
-  invalidField,
-  messageOf,
-  MeridianError,
-  nodeId,
-  PLANNED_STOP_VERSION,
-} from '@meridian/topology'
+import { invalidField, messageOf, MeridianError, nodeId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 
 /** How long a server that stops waits for its nodes, ms. */
@@ -22,7 +15,7 @@ const NOTICE_MS_MAX = 3_000
 export interface StopParts {
   readonly region: RegionId
   readonly agent: Pick<RegionAgent, 'plannedStops' | 'changeStops'>
-  readonly globalView: Pick<GlobalView, 'clusterVersion' | 'ranges'>
+  readonly globalView: Pick<GlobalView, 'ranges'>
   readonly regionView: Pick<RegionView, 'nodeRecords'>
   readonly pool: ChannelPool
   readonly wallMs: () => number
@@ -38,11 +31,10 @@ export function stopHandlers(
 ): HandlersOf<typeof PlannedStopServiceDefinition> {
   return {
     beginStop: async ({ stopId: id, ...question }, call) => {
-      const { region, agent, globalView, regionView, wallMs } = parts()
+      const { region, agent, regionView, wallMs } = parts()
       const node = nodeId(question.nodeId)
       if (!/^[A-Za-z0-9-]{1,64}$/.test(id))
         throw invalidField('stop_id', 'stop_id: 1 to 64 letters, digits and hyphens')
-      checkClusterVersion(globalView.clusterVersion, PLANNED_STOP_VERSION, 'for a planned stop')
       if (regionView.nodeRecords().find((each) => each.nodeId === node)?.pool === undefined)
         throw new MeridianError('NODE_UNKNOWN', `${node} is no node of a pool in ${region}`)
       // A node that would get nothing must not delay a takeover.
@@ -74,7 +66,6 @@ export function stopHandlers(
 export async function announceStop(server: StopParts, log: Logger): Promise<void> {
   const { region, globalView, regionView, pool } = server
   leaving.add(server)
-  if (globalView.clusterVersion < PLANNED_STOP_VERSION) return
   const owned = globalView.ranges.list().filter(({ owner }) => owner === region)
   const pools = new Set(owned.flatMap((range) => range.pool ?? []))
   const nodes = regionView

@@ -110,7 +110,7 @@ function failOverText({ region, poweredOff, evenAlive, evenStranded, target }: F
 }
 
 function restoreText({ source }: BeginRestoreRequest): string {
-  if (source === undefined) return 'restore any backup (an older command does not say which one)'
+  if (source === undefined) return 'restore any backup (the request does not say which one)'
   const { backup, checksum, without } = source
   if (!/^[\w-]{1,64}$/.test(backup) || !/^[0-9a-f]{32}$/.test(checksum) || without.length > WITHOUT_MAX) {
     throw new MeridianError(

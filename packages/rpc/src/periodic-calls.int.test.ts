@@ -109,7 +109,7 @@ it('a server that stops answers the running call', async () => {
   await stopped
 })
 
-it('a server without such streams, like that of 0.6.0, gets unary calls', async () => {
+it('a server without such streams, like another data plane, gets unary calls', async () => {
   const server = new Server()
   onTestFinished(() => server.forceShutdown())
   const same = (bytes: Buffer): Buffer => bytes

@@ -3,7 +3,7 @@ import type { ClientDuplexStream } from '@grpc/grpc-js'
 import { ReusedStream } from '@meridian/loop'
 import type { UnaryOptions } from './channel.ts'
 
-/** After a server has answered that it has no such streams, it gets unary calls for this long, ms. It may be upgraded. */
+/** A server without such streams, such as somebody else's data plane, gets unary calls for this long, ms. */
 const UNARY_MS = 60_000
 
 /** The streams that carry the periodic calls of one channel, one for each method. See `UnaryOptions.isPeriodic`. */

@@ -13,7 +13,6 @@ export type { AuditCheckpoint, SignedCheckpoint, Signer } from './audit/audit-ch
 export { regionOfLogName } from './audit/audit-chain.ts'
 export { leaderChanges } from './audit/audit-page.ts'
 export { EVENT_PREFIXES, EVENTS_PREFIX, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX } from './records/records.ts'
-export { WEBHOOKS_VERSION } from './release.ts'
 export { AuditGaps } from './audit/audit-gaps.ts'
 export type { AuditGap } from './audit/audit-gaps.ts'
 export { changesText, gapText, isCalledBy, isPartOf, rangeOfChange, timeOf } from './audit/audit-reading.ts'
@@ -191,7 +190,7 @@ export {
 } from './ranges/min-schema.ts'
 export type { KeyspaceSchema, SchemaDemand, SchemaVersion } from './ranges/min-schema.ts'
 export type { Ability, InPool, PoolMember } from './nodes/pools.ts'
-export { EXPECTED_NODES_VERSION, expectedNodeCodec } from './nodes/expected-node.ts'
+export { expectedNodeCodec } from './nodes/expected-node.ts'
 export type { ExpectedNode } from './nodes/expected-node.ts'
 export { EXPECTED_PREFIX, expectedKey } from './records/records.ts'
 export { nodeNumber, numberedNode } from './nodes/node-numbers.ts'
@@ -371,29 +370,19 @@ export { longestLeaseMs, UNRECORDED_LEASE_MS, waitMsOf } from './lease-wait.ts'
 export type { Grant } from './lease-wait.ts'
 export { changeSettings, decodeSettings, encodeSettings, SETTINGS_KEY } from './records/shared-settings.ts'
 export type { SettingsRecord, SharedSettings, StoredSettings } from './records/shared-settings.ts'
-export {
-  canRun,
-  checkRelease,
-  CUT_SHARDS_VERSION,
-  FIRST_CLUSTER_VERSION,
-  POOLS_VERSION,
-  RESIDENCY_VERSION,
-  RELEASE,
-  reportedRelease,
-} from './release.ts'
+export { canRun, checkRelease, FIRST_CLUSTER_VERSION, RELEASE, reportedRelease } from './release.ts'
 export type { Release, ReportedRelease } from './release.ts'
 export { encodeDeleted, isDeletedBy } from './ranges/deleted-keyspace.ts'
 export type { DeletedKeyspace } from './ranges/deleted-keyspace.ts'
 export { DELETED_PREFIX, deletedKey, FAULT_KEY, JOB_PREFIX, jobKey } from './records/records.ts'
 export { textsByName } from './records/json-record.ts'
-export { checkClusterVersion, DELETE_KEYSPACE_VERSION } from './release.ts'
+export { checkClusterVersion, STOPPED_UPGRADE } from './release.ts'
 export { birthOf, shardCreatedMs } from './ranges/shard-births.ts'
 export { losslessSince, mayLackWritesOf } from './ranges/lossless.ts'
 export { getOrInsert } from './get-or-insert.ts'
 export { durationMs } from './text/duration-text.ts'
 export { wallMsIn } from './text/time-text.ts'
 export { jsonText } from './text/json-text.ts'
-export * from './deprecated.ts'
 export { cutText, quoted } from './text/text.ts'
 export { shellWord } from './text/text.ts'
 export { linesOf, typedText } from './text/typed-text.ts'
@@ -401,14 +390,8 @@ export * from './schemas/index.ts'
 export { parseS3Url } from './text/s3-url.ts'
 export * from './rollouts/index.ts'
 export { clientName, isClientName } from './ids.ts'
-export { nodeRelease } from './nodes/node-release.ts'
-export {
-  ENDLESS_LEASE_VERSION,
-  IN_STEP_VERSION,
-  isOlderVersion,
-  PLANNED_STOP_VERSION,
-  SHARED_STREAMS_VERSION,
-} from './release.ts'
+export { DATA_PLANE_FORMAT, nodeRelease } from './nodes/node-release.ts'
+export { isOlderVersion } from './release.ts'
 export {
   formatTenant,
   keyOfTenant,
@@ -429,5 +412,5 @@ export { transferWords } from './transfer-words.ts'
 export { TOPOLOGY_KEY } from './records/records.ts'
 export { FOLLOWED_PREFIX } from './records/records.ts'
 export { PAYLOAD_PREFIX, referencedDigest, referenceTo } from './records/payload.ts'
-export { PAYLOADS_VERSION, SAFE_DEFAULTS_VERSION } from './release.ts'
+export { SAFE_DEFAULTS_VERSION } from './release.ts'
 export { homeRangeEnd, isHomeOnly } from './ranges/home-range.ts'

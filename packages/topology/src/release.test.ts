@@ -7,7 +7,13 @@ test.each([
   ['the same format', release(3, 3), 3, undefined],
   ['newer, and reads the old format', release(4, 2), 3, undefined],
   ['older', release(2, 1), 3, /^Meridian 9.9.9 is too old .* writes format 2 and the cluster version is 3/],
-  ['newer, and no longer reads the old format', release(5, 4), 3, /^Meridian 9.9.9 is too new .* upgrade finalize/],
+  [
+    'newer, and no longer reads the old format',
+    release(5, 4),
+    3,
+    /^Meridian 9.9.9 is too new .* upgrade finalize.*Upgrade a stopped cluster/,
+  ],
+  ['older than the previous release', release(6, 1), 7, /too old .*Upgrade a stopped cluster/],
 ])('a process is %s', (_, own, clusterVersion, refused) => {
   const check = () => checkRelease(own, clusterVersion)
   if (refused === undefined) expect(check).not.toThrow()

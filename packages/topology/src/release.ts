@@ -6,7 +6,7 @@ export interface Release {
   readonly version: string
   /** The newest format that it reads and writes. */
   readonly format: number
-  /** The oldest format that it still reads. */
+  /** The lowest cluster version at which it runs. */
   readonly oldestFormat: number
 }
 
@@ -17,7 +17,8 @@ export interface Release {
  * `oneOf`, a page of another version, a message that a process must understand. A new optional field needs no new format, because
  * older processes keep it. Write the old form until the cluster version is as high: see `GlobalView.clusterVersion`.
  *
- * Raise `oldestFormat` when the code that reads an old form is deleted: never above the `format` of the previous release.
+ * Raise `oldestFormat` when the code that works beside older processes is deleted: never above the `format` of the previous release.
+ * A stopped cluster below it must still open: see `raiseOldCluster`.
  *
  * - Format 1: 0.1.0, which refuses a record with a field that it does not know.
  * - Format 2: records may have such fields.
@@ -30,36 +31,7 @@ export interface Release {
  * - Format 7: the global tier has only the digests of webhooks, notes and large values, and erased tenants by a keyed hash.
  * - Format 8: a takeover is automatic only within a stated loss, and the global tier lists the readers of the global rows.
  */
-export const RELEASE: Release = { version: '0.9.0', format: 8, oldestFormat: 1 }
-
-/** The cluster version from which on a shard can be cut in two, and two can be merged. */
-export const CUT_SHARDS_VERSION = 3
-
-/** The cluster version from which on pools and `maxLagMs` exist. Older servers would read both and ignore them. */
-export const POOLS_VERSION = 4
-
-/** The cluster version from which on a keyspace can be deleted. Older servers would ignore its tombstone. */
-export const DELETE_KEYSPACE_VERSION = 4
-
-/** The cluster version from which on residency rules exist. Older servers would place copies without regard to them. */
-export const RESIDENCY_VERSION = 4
-/** The cluster version from which on webhooks can be set. Older servers would not call them, and would put their secrets into backups. */
-export const WEBHOOKS_VERSION = 4
-
-/** The cluster version from which on PostgreSQL agents share streams. Older agents know only a stream for each range. */
-export const SHARED_STREAMS_VERSION = 5
-
-/** The cluster version from which on synchronous standbys are recorded. Older servers would take over without regard to that. */
-export const IN_STEP_VERSION = 6
-
-/** The cluster version from which on a lease can be endless. Older servers would take over without regard to that. */
-export const ENDLESS_LEASE_VERSION = 6
-
-/** The cluster version from which on stops can be planned. The next renewal of an older server would forget their leases. */
-export const PLANNED_STOP_VERSION = 6
-
-/** The cluster version from which on values leave the global tier. Older servers can read neither a digest nor a hashed erasure. */
-export const PAYLOADS_VERSION = 7
+export const RELEASE: Release = { version: '0.9.0', format: 8, oldestFormat: 7 }
 
 /** The cluster version from which on no acknowledged write is lost, and no read is stale, unless a user has chosen that. */
 export const SAFE_DEFAULTS_VERSION = 8
@@ -91,6 +63,9 @@ export function reportedRelease({
   return version === undefined || version === '' ? { version: '0.1.0', format: 1 } : { version, format: format ?? 1 }
 }
 
+/** Ends each refusal of a cluster or process that is too old for a rolling upgrade. */
+export const STOPPED_UPGRADE = 'follow "Upgrade a stopped cluster" in docs/operating/upgrade.md'
+
 /** The cluster version if the settings have none. */
 export const FIRST_CLUSTER_VERSION = 1
 
@@ -102,13 +77,14 @@ export function checkRelease({ version, format, oldestFormat }: Release, cluster
   if (format < clusterVersion) {
     refuse(
       `is too old for this cluster: it writes format ${format} and the cluster version is ${clusterVersion}. ` +
-        'Start the version that the other processes run; `meridian upgrade status` names it.',
+        'Start the version that the other processes run; `meridian upgrade status` names it.' +
+        (format < RELEASE.oldestFormat ? ` To get there from this version, ${STOPPED_UPGRADE}.` : ''),
     )
   }
   if (oldestFormat > clusterVersion) {
     refuse(
-      `is too new for this cluster: it reads formats from ${oldestFormat} on and the cluster version is ${clusterVersion}. ` +
-        'Start the version before it everywhere, run `meridian upgrade finalize`, and then start this one.',
+      `is too new for this cluster: it runs from cluster version ${oldestFormat} on and the cluster version is ${clusterVersion}. ` +
+        `Run \`meridian upgrade finalize\` with the version before it, or ${STOPPED_UPGRADE}.`,
     )
   }
 }

@@ -6,7 +6,7 @@ import { backupAt, readManifest, restoreBackup } from '@meridian/operations'
 import { TenantDataServiceDefinition } from '@meridian/protocol'
 import type { MemoryStore } from '@meridian/store/memory'
 import { tempDir } from '@meridian/testkit'
-import { decodeSettings, encodeSettings, SETTINGS_KEY, subjectCodec, subjectKey, TEXT_PREFIX } from '@meridian/topology'
+import { subjectCodec, subjectKey, TEXT_PREFIX } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { httpApi } from '../../support/http-api.ts'
 import { startMemoryRegion } from '../../support/memory-region.ts'
@@ -15,7 +15,7 @@ import { shopVersion } from '../../support/schema-versions.ts'
 
 const WAIT = { timeout: 60_000, interval: 50 }
 
-test('rollouts need cluster version 4; a restore brings back the active versions, their texts and erasures; an abort behind the gate shows', async () => {
+test('a restore brings back the active versions, their texts and erasures; an abort behind the gate shows', async () => {
   const stores: MemoryStore[] = []
   await using region = await startMemoryRegion((store) => (stores.push(store), store))
   await using folder = await tempDir('rollout-backup-')
@@ -35,27 +35,8 @@ test('rollouts need cluster version 4; a restore brings back the active versions
   const second = shopVersion('items', first.version, true)
   const store = ({ texts }, more = {}) =>
     api.call('POST /v1/rollouts:putTexts', { body: { texts: texts.map((each) => each.toString('base64')), ...more } })
-  const setVersion = async (clusterVersion: number) => {
-    const settings = decodeSettings((await stores[0].get(SETTINGS_KEY)).value)
-    const value = encodeSettings({ ...settings, clusterVersion })
-    await stores[0].txn({ guards: [], operations: [{ kind: 'put', key: SETTINGS_KEY, value }] })
-    await expect
-      .poll(async () => (await store(first, { validateOnly: true })).status === 200, WAIT)
-      .toBe(clusterVersion === 4)
-  }
 
   await command('keyspace create shop --owner eu')
-  await setVersion(3)
-  for (const [path, body] of Object.entries({
-    'rollouts:putTexts': { texts: ['AA=='] },
-    'rollouts/schema/shop:start': { digest: first.version.digest },
-    'parameters/web:apply': { set: { audience: 'application' } },
-  })) {
-    const refusal = { code: 'VERSION_MISMATCH', detail: expect.stringContaining('upgrade finalize') }
-    expect((await api.call(`POST /v1/${path}`, { body })).body).toMatchObject(refusal)
-  }
-  expect((await stores[1].list(TEXT_PREFIX)).records).toEqual([])
-  await setVersion(4)
 
   await using client = await connect({ servers: [address], timeoutMs: WAIT.timeout })
   const web = await client.watchParameters('web', {

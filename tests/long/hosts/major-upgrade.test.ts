@@ -127,7 +127,7 @@ describe.skipIf(forbidden !== '')(
     it('no write has failed, and the new server has each once', async () => {
       // Without the witness, only the new vote makes a majority.
       for (const other of ['us2', 'eu']) await site.cut('w', other)
-      await doneSoon(typed('us2', 'replication set shop/7 --spares eu-west'), '')
+      await doneSoon(typed('us2', 'replication set shop/7 --replacements eu-west'), '')
       await ledger.stopWriters(...ledger.writers)
       const ordersOf = (name: string, tenant: number) =>
         site.database(name).query(`select from orders where organization_id = ${tenant}`)

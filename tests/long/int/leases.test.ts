@@ -1,8 +1,7 @@
-import { RELEASE } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { isKeptFromTakeover, leasesAt, unnoticed, untilLeases } from '../../support/postgres-leases.ts'
 import { startReading } from '../../support/postgres-reads.ts'
-import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
 import type { PostgresRegions } from '../../support/postgres-regions.ts'
 
 const servers = sharedServers(2)
@@ -92,13 +91,4 @@ it('gives no range with an endless lease to a former standby that has a complete
   await us.sql(INSERT)
   await expect(eu.sql(INSERT)).rejects.toThrow('NOT_LEADER')
   expect(await regions.command('outage show us', [6])).toContain('may still write')
-})
-
-it('plans no stop while a server of the release before may run', async () => {
-  await using regions = await startPostgresRegions({ servers, release: { ...RELEASE, format: 5 } })
-  await regions.open()
-  await regions.settled()
-  await regions.us.stopAgent('planned')
-  expect(await leasesAt(regions.us)).toEqual(['ordinary'])
-  expect(regions.log.findLast((line) => line.includes('no planned stop'))).toContain('meridian upgrade finalize')
 })

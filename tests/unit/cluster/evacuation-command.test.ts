@@ -22,9 +22,8 @@ async function startServer() {
     implement(RegionServiceDefinition, { ...region, listRegions: () => Promise.resolve({ regions: [] }) }),
   ]
   const server = stack.use(await serve({ listen: '127.0.0.1:0', log, services }))
-  const old = stack.use(await serve({ listen: '127.0.0.1:0', log, services: services.slice(0, 1) }))
   const owned = stack.move()
-  return { address: server.address, old: old.address, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return { address: server.address, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
 test('an evacuation continues after Ctrl-C, a second command follows it, and an abort ends it for both', async () => {
@@ -52,13 +51,4 @@ test('an evacuation continues after Ctrl-C, a second command follows it, and an 
     stderr: expect.stringContaining(`TRANSFER_ENDED: ${id} was aborted: enough`),
   })
   expect(await aborted).toMatchObject({ exit: 0, stdout: expect.stringMatching(/phase +aborted/) })
-})
-
-test('the error about a server of an older version says so', async () => {
-  await using server = await startServer()
-  const { exit, stderr } = await run(server.old, 'region evacuate us')
-  expect({ exit, stderr }).toEqual({
-    exit: 2,
-    stderr: expect.stringContaining('run an older version, which cannot do this: use the program of'),
-  })
 })

@@ -165,7 +165,7 @@ test('a keyspace that names no node pool gets the one of its own name, if there 
   await regions.commit(
     'put',
     SETTINGS_KEY,
-    encodeSettings({ ...leases, clusterVersion: 4, moratorium: false, earlier: [] }),
+    encodeSettings({ ...leases, clusterVersion: 7, moratorium: false, earlier: [] }),
   )
   const create = (name: string) => regions.json(`keyspace create ${name} --owner ${EAST}`)
   expect(await create('shop')).toMatchObject({ exit: 0, ranges: [{ pool: 'shop' }] })
@@ -181,7 +181,7 @@ test('a restore without a region that had a database needs the word that this is
   await regions.commit(
     'put',
     SETTINGS_KEY,
-    encodeSettings({ ...leases, clusterVersion: 4, moratorium: false, earlier: [] }),
+    encodeSettings({ ...leases, clusterVersion: 7, moratorium: false, earlier: [] }),
   )
   await writeBackup(folder.path, regionId('mars'), { pool: 'shop', standbys: [EAST] })
   const restore = `backup restore ${folder.path}/mars --dry-run --without mars`
@@ -211,7 +211,6 @@ test('a dry run tells the result or the refusal, and only reads', async () => {
     [`${assign} --expect-generation 9`, refused('GENERATION_MISMATCH')],
     [set, { exit: 0, changed: [{ replicas: 5, standbys: [EAST] }] }],
     [`replication set wide --replacements ${EAST}`, { exit: 0, changed: [{ spares: [EAST] }] }],
-    [`replication set wide --spares ${EAST}`, { exit: 0, changed: [{ spares: [EAST] }] }],
     ['replication set wide', refused('INVALID_ARGUMENT')],
     [`node drain ${A}`, { exit: 0, duty: 'serving', shardsLed: 2, shardsHeld: 2 }],
     ['node drain nobody', refused('NODE_UNKNOWN')],

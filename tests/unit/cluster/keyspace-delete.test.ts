@@ -10,7 +10,7 @@ test('keyspace delete shows and asks first, goes on after Ctrl-C, and may be rep
     regionLeaseMs: 9000,
     nodeLeaseMs: 6000,
     maxClockOffsetMs: 500,
-    clusterVersion: 4,
+    clusterVersion: 7,
     moratorium: false,
     earlier: [],
   }

@@ -6,8 +6,7 @@ const led = (epoch: number, by?: string) => {
   const leader = by === undefined ? undefined : { nodeId: nodeId(by), address: '', nodeEpoch: nodeEpoch(1) }
   return { token: token(4, epoch), role: 'owner', leader } as const
 }
-const oldStandby = { ...led(2), role: 'standby' } as const
-const standby = { ...oldStandby, ownerToken: token(4, 7), ownerLeader: nodeId('far') }
+const standby = { ...led(2), role: 'standby', ownerToken: token(4, 7), ownerLeader: nodeId('far') } as const
 
 /** At a replica that has promised g4.e2. */
 const check = (records: readonly Parameters<typeof withLeaderOf>[1][], from: string, epoch: number) => () =>
@@ -23,7 +22,6 @@ it.each([
   ['a token that the replica refuses as untold', [led(2, 'n1')], 'n2', 3],
   ['a token that the replica refuses as too low', [led(2, 'n1')], 'n2', 1],
   ['the leader in the owner region', [standby], 'far', 7],
-  ['a leader in the owner region whom a server of 0.2.0 does not name', [oldStandby], 'n2', 2],
 ])('passes %s', (_, records, from, epoch) => {
   expect(check(records, from, epoch)).not.toThrow()
 })

@@ -36,8 +36,6 @@ export function checkLeader(
 ): void {
   const leader = leaders.find((each) => tokensEqual(each.token, token))?.leader
   if (leader === from) return
-  // A region server of 0.2.0 does not name the leaders of the owner region.
-  if (newest?.role === 'standby' && newest.ownerToken === undefined) return
   // The replica refuses these itself, and its answer tells an old leader that it was replaced.
   const promise = checkPromise(promised, token, newest && highestTold(newest))
   if (promise === 'refused' || promise === 'untold') return

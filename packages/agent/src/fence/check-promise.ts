@@ -25,6 +25,5 @@ export function checkPromise(promised: Token, offered: Token, told: Token | unde
 /** The highest token of the shard that a region has committed, as this record tells it. */
 export function highestTold({ token, role, ownerToken }: Pick<ShardRecord, 'token' | 'role' | 'ownerToken'>): Token {
   if (role === 'owner') return token
-  // A region server of 0.2.0 does not tell the epochs of the owner region.
-  return ownerToken ?? { generation: token.generation, epoch: epoch(2n ** 63n - 1n) }
+  return ownerToken ?? { generation: token.generation, epoch: epoch(0n) }
 }

@@ -39,7 +39,7 @@ export interface ShardRecord {
   readonly learners: readonly ReplicaAddress[]
   /**
    * In a standby region: the newest token of the shard in the owner region, as far as this region knows. Undefined in
-   * the owner region, and from region servers of 0.2.0.
+   * the owner region.
    */
   readonly ownerToken?: Token | undefined
   /** Who leads under `ownerToken`. Undefined if that is not known. */

@@ -5,7 +5,7 @@ import {
   nodeEpoch,
   nodeId,
   poolName,
-  POOLS_VERSION,
+  DATA_PLANE_FORMAT,
   regionId,
   zoneId,
 } from '@meridian/topology'
@@ -59,10 +59,10 @@ async function follow(trial: Trial): Promise<void> {
 export const NODE_RULES: readonly NodeRule[] = [
   {
     id: 'N1',
-    text: 'The node registers with valid names and addresses. With a pool, its `oldest_format` is at least 4.',
+    text: 'The node registers with valid names and addresses. With a pool, its `format` is at least 4.',
     check: ({ node }) =>
       Promise.try(() => {
-        const { address, clientAddress, capacity, pool, format, oldestFormat } = node
+        const { address, clientAddress, capacity, pool, format } = node
         const names = { nodeId: nodeId(node.nodeId), region: regionId('any'), zone: zoneId(node.zone) }
         const record = { ...names, address, capacity, ...(clientAddress !== undefined && { clientAddress }) }
         const complaint = nodeComplaint({ ...record, nodeEpoch: nodeEpoch(1), status: 'up', duty: 'serving' })
@@ -70,7 +70,7 @@ export const NODE_RULES: readonly NodeRule[] = [
         if (pool === undefined) return
         poolName(pool.name)
         demand(node.version !== '', 'it names no version, so it counts as one of format 1')
-        demand(Math.min(format, oldestFormat) >= POOLS_VERSION, `it has the formats ${oldestFormat} to ${format}`)
+        demand(format >= DATA_PLANE_FORMAT, `it has the format ${format}`)
         const unknown = pool.abilities.find((ability) => !ABILITIES.some((known) => known === ability))
         demand(unknown === undefined, `there is no ability ${unknown}`)
       }),

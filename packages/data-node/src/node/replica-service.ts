@@ -113,7 +113,6 @@ export function replicaServices(options: ReplicaServiceOptions): Service[] {
     fetchState: async (request) =>
       toWireStateResponse(await ask(request.shardId, request.from, fromWireStateRequest(request))),
     hasEntry,
-    ...reports,
     ...mergeHandlers(options),
   })
   return [replicas, implement(ShardServiceDefinition, reports)]

@@ -26,7 +26,7 @@ it.each([
   })
   const replicas = nodes.map((id) => ({ nodeId: id, address: '' }))
   host.learn(
-    { token: token(1, 1), leader: { nodeId: 'n1', nodeEpoch: 1n }, replicas, learners: [] } as never,
+    { token: token(1, 1), role: 'owner', leader: { nodeId: 'n1', nodeEpoch: 1n }, replicas, learners: [] } as never,
     nodeEpoch(1),
   )
   const found = host.starting?.then(() => host.view?.role)

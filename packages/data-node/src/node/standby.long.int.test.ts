@@ -1,4 +1,4 @@
-import { ReplicaServiceDefinition } from '@meridian/protocol'
+import { ShardServiceDefinition } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
 import { ChannelPool, clientOf } from '@meridian/rpc'
 import { freePorts, tempDir, waitFor } from '@meridian/testkit'
@@ -38,7 +38,7 @@ async function setup(ids: readonly string[]) {
   await waitFor('all nodes registered', () => ids.every((id) => regionOf(id).epochOf(id) > 0n), { timeoutMs: 30_000 })
   const places = (of: readonly string[]) =>
     of.map((nodeId) => ({ nodeId, address: regionOf(nodeId).addressOf(nodeId) }))
-  const replicaOf = (id: string) => clientOf(ReplicaServiceDefinition, pool.channel(regionOf(id).addressOf(id)))
+  const replicaOf = (id: string) => clientOf(ShardServiceDefinition, pool.channel(regionOf(id).addressOf(id)))
   const position = async (id: string) => {
     const { positions } = await replicaOf(id).getPositions({ shardIds: [SHARD] }, { timeoutMs: 2_000 })
     return positions[0]
@@ -68,7 +68,10 @@ describe('nodes of two regions', () => {
   it('follow, answer stale reads, take over, and keep lost writes in quarantine', async () => {
     await using w = await setup([...HERE, ...THERE])
     const { client, here, there } = w
-    const standby = there.assign(SHARD, 1n, 1n, '', THERE)
+    const standby = there.assign(SHARD, 1n, 1n, '', THERE, {
+      ownerToken: { generation: 1n, epoch: 1n },
+      ownerLeader: 'n1',
+    })
     const first = here.assign(SHARD, 1n, 1n, 'n1', HERE, { learners: w.places(THERE) })
     const kept = await waitFor('the first leader', () => client.write(first, 's', [[1, 'kept', 'old']]), {
       timeoutMs: 20_000,
@@ -100,7 +103,7 @@ describe('nodes of two regions', () => {
     await waitFor('the new owner', () => client.write(second, 't', [[1, 'kept', 'new']]), { timeoutMs: 20_000 })
 
     // The old region is back and follows. Its logs have entries that the new lineage does not have.
-    here.assign(SHARD, 2n, 1n, '', HERE)
+    here.assign(SHARD, 2n, 1n, '', HERE, { ownerToken: { generation: 2n, epoch: 1n }, ownerLeader: 'm1' })
     there.assign(SHARD, 2n, 1n, 'm1', THERE, { learners: w.places(HERE) })
     for (const id of HERE) {
       await waitFor(

@@ -46,7 +46,7 @@ async function copying(logEntriesMax: number, role = 'standby', logEntriesHeld =
   const leader = open('a')
   hosts.set('a', leader).set('b', open('b'))
   const [a, b] = ['a', 'b'].map((id) => ({ nodeId: id, address: id, nodeEpoch: 1n }))
-  const record = { shardId: ID, token: token(1, 1), leader: a, replicas: [a], learners: [] }
+  const record = { shardId: ID, token: token(1, 1), role: 'owner', leader: a, replicas: [a], learners: [] }
   const pass = async (ms: number) => {
     for (let left = ms; left > 0; left -= 50) {
       await clock.advance(50)
@@ -68,7 +68,8 @@ async function copying(logEntriesMax: number, role = 'standby', logEntriesHeld =
   await pass(100)
   for (let at = 1; at <= 100; at += 1) await write(at)
   await serve(2000, 5)
-  for (const host of hosts.values()) host.learn({ ...record, role, learners: [b] } as never, nodeEpoch(1))
+  for (const host of hosts.values())
+    host.learn({ ...record, role, learners: [b], ownerToken: record.token, ownerLeader: 'a' } as never, nodeEpoch(1))
   return { hosts, pass, serve, write }
 }
 

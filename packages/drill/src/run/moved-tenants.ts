@@ -22,7 +22,7 @@ export async function recordMoves(
     const named = await tenantsIn(cluster, keyspace, frozen, signal).catch((error: unknown) => {
       signal.throwIfAborted()
       // Only PostgreSQL has tenants.
-      if (isMeridianError(error, 'INVALID_ARGUMENT') || isMeridianError(error, 'VERSION_MISMATCH')) return undefined
+      if (isMeridianError(error, 'INVALID_ARGUMENT')) return undefined
       return { tenants: [], gaps: [messageOf(error)] }
     })
     if (named) recorder.record({ kind: 'drill.moves', keyspace, ranges: frozen.size, longestFreezeMs, ...named })

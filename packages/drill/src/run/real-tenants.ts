@@ -4,7 +4,6 @@ import type { Recorder } from '@meridian/history'
 import { pollUntil } from '@meridian/loop'
 import { OutageServiceDefinition } from '@meridian/protocol'
 import type { Outage } from '@meridian/protocol'
-import { isMeridianError } from '@meridian/topology'
 import type { Cluster } from './cluster.ts'
 
 export const TENANTS_MAX = 10_000
@@ -33,18 +32,11 @@ async function readWorstToo(get: Parameters<typeof readOutage>[0], outage: Outag
 
 /** @returns records each outage that has begun since this call, with the tenants that it hit */
 export async function watchOutages(
-  { clock, terminal, signal: starting }: CommandContext,
+  { clock, signal: starting }: CommandContext,
   cluster: Cluster,
   recorder: Recorder,
 ): Promise<(signal: AbortSignal) => Promise<void>> {
-  let earlier: ReadonlySet<string>
-  try {
-    earlier = new Set((await listed(cluster, starting)).map(nameOf))
-  } catch (error) {
-    if (!isMeridianError(error, 'VERSION_MISMATCH')) throw error
-    terminal.note('these servers do not tell which tenants an outage hits: upgrade them')
-    return () => Promise.resolve()
-  }
+  const earlier = new Set((await listed(cluster, starting)).map(nameOf))
   return async (signal) => {
     const read = async (): Promise<OutageReport[]> => {
       const outages = (await listed(cluster, signal)).filter((each) => !earlier.has(nameOf(each)))

@@ -2,7 +2,7 @@ import type { BeginDrillRequest } from '@meridian/protocol'
 import type { Call } from '@meridian/rpc'
 import { StampedStore } from '@meridian/store'
 import { MemoryCluster } from '@meridian/store/memory'
-import { AUDIT_KEY, encodeSettings, SETTINGS_KEY } from '@meridian/topology'
+import { AUDIT_KEY } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { EAST, openGlobalServer } from '../../test/world.ts'
 import { restoreAccess } from '../access/restore-access.ts'
@@ -30,15 +30,12 @@ const GRANTS = [
   { subject: 'client:olga', roles: ['security-officer'] },
 ] as const
 
-async function startServer(cluster: MemoryCluster, clusterVersion = 4) {
+async function startServer(cluster: MemoryCluster) {
   const server = await openGlobalServer(cluster, 'a')
   const { view, service: ownership, hlc, wall, signal } = server
   const auditor = { server: 'a', known: (key: string) => view.record(key), stamp: () => hlc.now() }
   const store = new StampedStore(server.store, hlc, auditor)
   await registerRegion(store, { region: EAST, displayName: 'East', servers: ['a.test:1'] }, signal)
-  const leases = { regionLeaseMs: 9000, nodeLeaseMs: 6000, maxClockOffsetMs: 500 }
-  const value = encodeSettings({ ...leases, clusterVersion, moratorium: false, earlier: [] })
-  await store.txn({ guards: [], operations: [{ kind: 'put', key: SETTINGS_KEY, value }] }, signal)
   await restoreAccess(store, { grants: GRANTS, roles: [], secondPerson: true }, signal)
   const wallMs = () => wall.nowMs()
   const jobs = new Jobs({ store, view, ownership, kinds: [], hlc, wallMs })
@@ -48,10 +45,7 @@ async function startServer(cluster: MemoryCluster, clusterVersion = 4) {
   return { ...server, drills, as }
 }
 
-test('a drill needs the new format, and every permission that its runner will use', async () => {
-  await using older = new MemoryCluster()
-  await using old = await startServer(older, 3)
-  await expect(old.drills.beginDrill(REQUEST, old.as('alice'))).rejects.toThrow('meridian upgrade finalize')
+test('a drill needs every permission that its runner will use', async () => {
   await using cluster = new MemoryCluster()
   await using server = await startServer(cluster)
   await expect(server.drills.beginDrill(REQUEST, server.as('bob'))).rejects.toThrow(': data:read, data:write.')

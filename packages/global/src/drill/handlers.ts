@@ -1,14 +1,7 @@
 import type { DrillServiceDefinition, Permission } from '@meridian/protocol'
 import type { Call, HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import {
-  checkClusterVersion,
-  DELETE_KEYSPACE_VERSION,
-  identityText,
-  keyspaceName,
-  MeridianError,
-  operationId,
-} from '@meridian/topology'
+import { identityText, keyspaceName, MeridianError, operationId } from '@meridian/topology'
 import type { Identity } from '@meridian/topology'
 import { allowing, subjectsOf } from '../access/roles.ts'
 import type { GlobalView } from '../global-view.ts'
@@ -138,7 +131,6 @@ function checkIsRunner({ operation, requester }: JobRecord, caller: Identity | u
 function checkCanBegin(view: GlobalView, caller: Identity | undefined): void {
   if (!drillsOf(view).allowed)
     throw new MeridianError('FORBIDDEN', 'drills are off in this cluster. To allow them: meridian config set drills on')
-  checkClusterVersion(view.clusterVersion, DELETE_KEYSPACE_VERSION, 'for a drill')
   if (caller !== undefined) checkPermissions(view, caller)
   const pause = pauseOf(view)
   if (pause !== undefined) throw new MeridianError('REGION_BUSY', `no drill begins while ${pauseText(pause)}`)

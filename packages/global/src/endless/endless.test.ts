@@ -10,8 +10,8 @@ import { endlessHandlers } from './handlers.ts'
 const POOL = poolName('shop')
 const NODE = { nodeId: nodeId('pg'), pool: POOL, nodeEpoch: 2n }
 
-async function world(clusterVersion = 6) {
-  const w = await takeoverWorld(clusterVersion, POOL)
+async function world() {
+  const w = await takeoverWorld(7, POOL)
   const openings = [{ start: EMPTY_KEY, bounds: [] }]
   await w.ownership.mutate(nextOperation(), { kind: 'activate', keyspace: CITIES, openings }, w.call.signal)
   const calls = endlessHandlers(() => ({
@@ -29,15 +29,12 @@ async function world(clusterVersion = 6) {
   return { ...w, get, set, removeStandby }
 }
 
-test.each([
-  [6, [toWireSpan(EVERY_KEY)]],
-  [5, []],
-])('only a range without a standby is offered, and only from cluster version 6 on: %i', async (version, wanted) => {
-  await using w = await world(version)
+test('only a range without a standby is offered', async () => {
+  await using w = await world()
   expect((await w.get()).wanted).toEqual([])
   await w.removeStandby()
   await w.seconds(1)
-  expect((await w.get()).wanted).toEqual(wanted)
+  expect((await w.get()).wanted).toEqual([toWireSpan(EVERY_KEY)])
 })
 
 test.each(['the record lets them go', 'the region is powered off'])(

@@ -2,14 +2,7 @@ import { fromWireSpan, toWireSpan } from '@meridian/protocol'
 import type { EndlessLeaseServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import {
-  checkClusterVersion,
-  ENDLESS_LEASE_VERSION,
-  invalidField,
-  keyspaceName,
-  MeridianError,
-  rangeIsOpen,
-} from '@meridian/topology'
+import { invalidField, keyspaceName, MeridianError, rangeIsOpen } from '@meridian/topology'
 import type { KeyRange, NodeEpoch, PoolName, RegionId, Revision } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
@@ -31,8 +24,7 @@ export function endlessHandlers(parts: () => EndlessParts): HandlersOf<typeof En
       Promise.try(() => {
         const { region, globalView: view } = parts()
         const { pool } = nodeOf(parts(), request.nodeId)
-        const ranges =
-          view.clusterVersion < ENDLESS_LEASE_VERSION ? [] : view.ranges.list(keyspaceName(request.keyspace))
+        const ranges = view.ranges.list(keyspaceName(request.keyspace))
         const alone = ranges.filter(
           (it) => it.owner === region && it.pool === pool && it.standbys.length === 0 && rangeIsOpen(it),
         )
@@ -46,7 +38,6 @@ export function endlessHandlers(parts: () => EndlessParts): HandlersOf<typeof En
     setEndlessKeys: async (request, { signal }) => {
       const { region, globalStore, globalView: view } = parts()
       const { pool, nodeEpoch } = nodeOf(parts(), request.nodeId)
-      checkClusterVersion(view.clusterVersion, ENDLESS_LEASE_VERSION, 'for an endless lease')
       if (request.keys.length > SPANS_MAX) throw invalidField('keys', `keys: at most ${SPANS_MAX}`)
       // The agent of a deposed primary knows nothing of the present fence.
       if (request.nodeEpoch !== nodeEpoch)

@@ -31,8 +31,7 @@ export interface LeftRange {
 }
 
 /**
- * The last evacuation of a region, or return to it. There is one record per region, so two cannot run at once. It has a key
- * prefix of its own because 0.2.0 cannot read a journal entry of a new kind; it passes over prefixes that it does not know.
+ * The last evacuation of a region, or return to it. There is one record per region, so two cannot run at once.
  *
  * The record says what is wanted. How far it is follows from the range map and from the journal, where each of its
  * transfers carries `operation`. So it is written when it begins and when it ends, and any server can go on with it.

@@ -77,7 +77,7 @@ export interface TransferEntry {
   readonly thaws?: number
   /** Present once it is aborted. */
   readonly abortCause?: AbortCause
-  /** The evacuation or return that it is a part of. Absent: it was begun by itself, or by a server of 0.2.0. */
+  /** The evacuation or return that it is a part of. Absent: it was begun by itself. */
   readonly evacuation?: OperationId
 }
 

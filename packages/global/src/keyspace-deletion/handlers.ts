@@ -1,8 +1,6 @@
 import type { OwnershipServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
-  checkClusterVersion,
-  DELETE_KEYSPACE_VERSION,
   deletedKey,
   identityText,
   keyspaceName,
@@ -101,6 +99,5 @@ function earlierDeletion(view: GlobalView, keyspace: KeyspaceName): DeletedKeysp
     if (tombstone !== undefined) return tombstone
     throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`, { details: { keyspace } })
   }
-  checkClusterVersion(view.clusterVersion, DELETE_KEYSPACE_VERSION, 'to delete a keyspace')
   return undefined
 }

@@ -58,8 +58,7 @@ export interface LeaderExplanation {
 
 /**
  * Moves the leader of G to where commits cost least, by etcd's own leadership transfer. It looks every two seconds, and the
- * pure placement of `tax` decides. Two placers do no harm: at worst they move the leader twice. Servers of version 0.2.0
- * elect a placer of their own, so there may be two during an upgrade.
+ * pure placement of `tax` decides. Two placers do no harm: at worst they move the leader twice.
  */
 export class LeaderPlacer {
   readonly #options: LeaderPlacerOptions

@@ -4,7 +4,6 @@ import type { Call, HandlersOf } from '@meridian/rpc'
 import type { Store, StoreRecord } from '@meridian/store'
 import {
   budgetOf,
-  checkClusterVersion,
   generation,
   isLostRange,
   isMeridianError,
@@ -18,7 +17,6 @@ import {
   OWNERSHIP_BATCH_MAX,
   poolName,
   poolNamedLike,
-  POOLS_VERSION,
   poolText,
   rangeKey,
   regionLeaseKey,
@@ -88,7 +86,7 @@ export function ownershipHandlers(
       const owner = knownRegion(parts(), request.owner)
       const standbys = request.standbys.map((standby) => knownRegion(parts(), standby))
       const command = { kind: 'create-keyspace', keyspace: keyspaceName(request.keyspace), owner, standbys } as const
-      const { globalView, nodesOf, ownership } = parts()
+      const { nodesOf, ownership } = parts()
       const create = async (placed: OwnershipCommand) => {
         const created = await mutate(call, request, placed)
         // Calls that only read the view would say that there is no such keyspace. It exists even if the wait fails.
@@ -108,7 +106,6 @@ export function ownershipHandlers(
         return create({ ...command, ...((rule ?? policy) && { placement: { ...rule, ...policy } }) })
       }
       const pool = poolName(named)
-      checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for pools')
       checkPoolIn(nodesOf, { pool }, [owner, ...standbys])
       checkPeers(nodesOf, { pool }, owner, standbys)
       const placed = { ...command, pool }
@@ -276,7 +273,7 @@ export async function splitShard(
 ) {
   const { ownership, globalView, regionView } = server
   await ownership.seeOwnChanges(signal)
-  const find = () => shardToCut(server, globalView.clusterVersion, keyspace, key)
+  const find = () => shardToCut(server, keyspace, key)
   // After the change a range starts there, and a repeated request must still succeed.
   const isDone = !dryRun && globalView.ranges.get(keyspace, key) !== undefined
   if (isDone) ownRange(server, keyspace, key)

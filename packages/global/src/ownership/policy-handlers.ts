@@ -4,7 +4,6 @@ import type { RegionServiceDefinition, SetRangePolicyRequest } from '@meridian/p
 import type { HandlersOf } from '@meridian/rpc'
 import {
   BUDGET_MS_MAX,
-  checkClusterVersion,
   FAILOVER_POLICIES,
   invalidField,
   keyOfBytes,
@@ -12,7 +11,6 @@ import {
   maxLagOf,
   operationId,
   OWNERSHIP_BATCH_MAX,
-  POOLS_VERSION,
   SAFE_DEFAULTS_VERSION,
   statedPolicy,
 } from '@meridian/topology'
@@ -49,10 +47,7 @@ export function policyHandlers(
       const range = await ownership.lookup(keyspace, keyOfBytes(request.key), signal)
       const isWhole = request.wholeKeyspace === true
       const policy = askedPolicy(request, range)
-      if (policy.maxLagMs !== undefined) {
-        checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for a lag limit')
-        checkRangeCan(nodesOf, range, 'lag', 'maxLagMs')
-      }
+      if (policy.maxLagMs !== undefined) checkRangeCan(nodesOf, range, 'lag', 'maxLagMs')
       const isInStepOnly = policy.failover === 'auto' && maxLagOf(policy) === undefined && policy.budgetMs === 0
       if (isInStepOnly && range.pool === undefined && globalView.clusterVersion >= SAFE_DEFAULTS_VERSION)
         throw invalidField(

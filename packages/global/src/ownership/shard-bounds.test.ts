@@ -1,5 +1,4 @@
 import {
-  CUT_SHARDS_VERSION,
   epoch,
   EMPTY_KEY,
   EVERY_KEY,
@@ -115,10 +114,8 @@ test.each<[string, BoundsParts, string, RegExp]>([
   ['of a range that is being transferred', led(server(['g'], { status: 'moving' })), 'h', /^RANGE_BUSY: /],
   ['of another region', server(['g'], { owner: us }), 'h', /^NOT_OWNER_REGION: /],
 ])('a shard can be cut or not: %s', (_, parts, at, expected) => {
-  const cut = () => shardToCut(parts, CUT_SHARDS_VERSION, keyspace, keyOfText(at))
+  const cut = () => shardToCut(parts, keyspace, keyOfText(at))
   expect(refusalOf(cut)).toMatch(expected)
-  const early = () => shardToCut(parts, CUT_SHARDS_VERSION - 1, keyspace, keyOfText(at))
-  expect(refusalOf(early)).toMatch(/^VERSION_MISMATCH: /)
 })
 
 test.each<[string, BoundsParts, string[], RegExp]>([

@@ -1,11 +1,4 @@
-import {
-  CUT_SHARDS_VERSION,
-  formatKey,
-  MeridianError,
-  rangeIsOpen,
-  shardIndexOf,
-  SHARDS_PER_PAGE_MAX,
-} from '@meridian/topology'
+import { formatKey, MeridianError, rangeIsOpen, shardIndexOf, SHARDS_PER_PAGE_MAX } from '@meridian/topology'
 import type { Key, KeyspaceName, Page, RangeDescriptor, RangeId, RegionId, Shard } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 
@@ -38,21 +31,14 @@ export function checkShardBounds(server: BoundsParts, keyspace: KeyspaceName, at
 /**
  * The shard that `key` would cut in two, with its page and range.
  *
- * @throws MeridianError VERSION_MISMATCH, NOT_OWNER_REGION, RANGE_NOT_ACTIVE, RANGE_BUSY, INVALID_ARGUMENT if a shard
+ * @throws MeridianError NOT_OWNER_REGION, RANGE_NOT_ACTIVE, RANGE_BUSY, INVALID_ARGUMENT if a shard
  * starts there already, NOT_SERVING when the shard has no leader or its page has not been seen here
  */
 export function shardToCut(
   server: BoundsParts,
-  clusterVersion: number,
   keyspace: KeyspaceName,
   key: Key,
 ): { readonly range: RangeDescriptor; readonly page: Page; readonly shard: Shard } {
-  if (clusterVersion < CUT_SHARDS_VERSION) {
-    throw new MeridianError(
-      'VERSION_MISMATCH',
-      'shards can be split once every process runs this release and the upgrade is finalized: meridian upgrade status',
-    )
-  }
   const range = server.globalView.ranges.find(keyspace, key)
   if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
   if (range.status === 'vacant')

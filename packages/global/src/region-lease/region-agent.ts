@@ -7,7 +7,6 @@ import {
   isHomeOnly,
   isLostRange,
   MeridianError,
-  POOLS_VERSION,
   regionLeaseKey,
   SAFE_DEFAULTS_VERSION,
   SETTINGS_KEY,
@@ -354,11 +353,9 @@ export class RegionAgent {
 
   #next(grant: Grant): RegionLeaseRecord {
     try {
-      const { view, serving, wallMs } = this.#options
+      const { serving, wallMs } = this.#options
       const next = renewed(this.#known?.record, grant, serving?.() ?? true)
-      return wallMs === undefined || view.clusterVersion < POOLS_VERSION
-        ? next
-        : { ...next, renewedWallMs: Math.round(wallMs()) }
+      return wallMs === undefined ? next : { ...next, renewedWallMs: Math.round(wallMs()) }
     } catch (error) {
       // The bar may be lifted at any time, so read the lease again before the next renewal.
       this.#known = undefined

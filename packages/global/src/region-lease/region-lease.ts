@@ -36,7 +36,7 @@ export interface Bar {
   readonly reason: string
   /** An operator attests that nothing of the region runs. So nobody has to wait for its leases to run out. */
   readonly poweredOff: boolean
-  /** The standby that the operator has named as the new owner. Servers before 0.7.0 ignore this field. */
+  /** The standby that the operator has named as the new owner. */
   readonly target?: RegionId
 }
 

@@ -64,7 +64,7 @@ export async function registerRegion(
     }
     if (own !== undefined) {
       const known = readable(settings, decodeSettings)
-      checkRelease(own.release, known?.clusterVersion ?? FIRST_CLUSTER_VERSION)
+      if (known !== undefined) checkRelease(own.release, known.clusterVersion ?? FIRST_CLUSTER_VERSION)
     }
     const value = encodeRegion(withReleases(record, readable(member, decodeRegion), own))
     const isNews = member === undefined || Buffer.compare(member.value, value) !== 0

@@ -4,12 +4,9 @@ import { globalHandlers } from '../handlers.ts'
 
 const ALL = ['us', 'eu', 'ap']
 
-async function open(clusterVersion = 4) {
+async function open() {
   const rig = await openOperationRig()
-  const globalView = new Proxy(rig.globalView, {
-    get: (view, name) => (name === 'clusterVersion' ? clusterVersion : Reflect.get(view, name, view)),
-  })
-  const handlers = globalHandlers(() => ({ ...rig.parts(), globalView }))
+  const handlers = globalHandlers(rig.parts)
   const set = (more) =>
     handlers.residency.setResidency({ operation: 'rule', keyspace: CITIES, regions: ALL, ...more }, call)
   const rules = async () => {
@@ -33,14 +30,13 @@ it('the rule of a keyspace reaches all its ranges, and a repeated call does not 
 })
 
 it.each([
-  ['VERSION_MISMATCH', 3, {}],
-  ['REGION_UNKNOWN', 4, { regions: ['mars'] }],
-  ['INVALID_ARGUMENT', 4, { regions: [] }],
-  ['KEYSPACE_UNKNOWN', 4, { keyspace: 'other' }],
-  ['RESIDENCY_VIOLATION', 4, { regions: ['eu'] }],
-  ['GENERATION_MISMATCH', 4, { key: Buffer.from('k'), expectedGeneration: 9n }],
-])('a rule is refused with %s, in a dry run too', async (code, clusterVersion, request) => {
-  await using rig = await open(clusterVersion)
+  ['REGION_UNKNOWN', { regions: ['mars'] }],
+  ['INVALID_ARGUMENT', { regions: [] }],
+  ['KEYSPACE_UNKNOWN', { keyspace: 'other' }],
+  ['RESIDENCY_VIOLATION', { regions: ['eu'] }],
+  ['GENERATION_MISMATCH', { key: Buffer.from('k'), expectedGeneration: 9n }],
+])('a rule is refused with %s, in a dry run too', async (code, request) => {
+  await using rig = await open()
   await rig.cities()
   for (const validateOnly of [true, false])
     await expect(rig.set({ ...request, validateOnly })).rejects.toMatchObject({ code })

@@ -3,7 +3,6 @@ import { toWireRange } from '@meridian/protocol'
 import type { ResidencyServiceDefinition, SetResidencyRequest, SetResidencyResponse } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
-  checkClusterVersion,
   EMPTY_KEY,
   generation,
   invalidField,
@@ -12,7 +11,6 @@ import {
   MeridianError,
   operationId,
   OWNERSHIP_BATCH_MAX,
-  RESIDENCY_VERSION,
   residencyRule,
   withResidency,
 } from '@meridian/topology'
@@ -24,7 +22,7 @@ import { knownRegion } from '../request-checks.ts'
 
 export interface ResidencyParts {
   readonly ownership: Pick<OwnershipService, 'mutate' | 'lookupLocal' | 'catchUp'>
-  readonly globalView: Pick<GlobalView, 'clusterVersion' | 'regions' | 'ranges' | 'revision'>
+  readonly globalView: Pick<GlobalView, 'regions' | 'ranges' | 'revision'>
 }
 
 /** Changed ranges that an answer lists. */
@@ -46,12 +44,10 @@ export function checkedRule(
   names: readonly string[],
   field?: string,
 ): readonly RegionId[] {
-  const rule = residencyRule(
+  return residencyRule(
     names.map((name) => knownRegion(server, name)),
     field,
   )
-  checkClusterVersion(server.globalView.clusterVersion, RESIDENCY_VERSION, 'for residency')
-  return rule
 }
 
 async function change(

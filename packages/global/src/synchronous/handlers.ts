@@ -1,7 +1,7 @@
 import type { SynchronousRecord as WireRecord, SynchronousServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Guard, Operation, Store } from '@meridian/store'
-import { IN_STEP_VERSION, invalidField, MeridianError, nodeId, regionLeaseKey } from '@meridian/topology'
+import { invalidField, MeridianError, nodeId, regionLeaseKey } from '@meridian/topology'
 import type { NodeId, NodeRecord, PoolName, RegionId, Revision } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
@@ -31,7 +31,6 @@ export function synchronousHandlers(parts: () => SynchronousParts): HandlersOf<t
       const pool = poolOf(server, request.nodeId)
       for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
         await server.ownership.catchUp(signal)
-        if (view.clusterVersion < IN_STEP_VERSION) return { record: recordOf(server, pool) }
         const { guards, operation } = changeTo(request.record, server, pool)
         const outcome = await globalStore.txn(
           { guards: [liveLease(server), ...guards], operations: [operation] },
@@ -56,7 +55,6 @@ function poolOf(server: SynchronousParts, id: string): PoolName {
 }
 
 function recordOf({ region, globalView: view }: SynchronousParts, pool: PoolName): WireRecord {
-  if (view.clusterVersion < IN_STEP_VERSION) return { state: 'not-kept', standby: '', revision: 0n }
   const record = view.synchronous(region, pool)
   return {
     state: record === undefined ? 'none' : record.inStep === undefined ? 'alone' : 'in-step',

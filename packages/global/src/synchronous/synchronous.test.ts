@@ -8,8 +8,8 @@ import { synchronousCodec, synchronousKey } from './synchronous-record.ts'
 const POOL = poolName('shop')
 const KEY = synchronousKey(EAST, POOL)
 
-async function world(clusterVersion = 6) {
-  const w = await takeoverWorld(clusterVersion, POOL)
+async function world() {
+  const w = await takeoverWorld(7, POOL)
   await w.put(memberKey(WEST), encodeRegion({ region: WEST, displayName: 'West', servers: ['w:1'] }))
   const openings = [{ start: EMPTY_KEY, bounds: [] }]
   await w.ownership.mutate(nextOperation(), { kind: 'activate', keyspace: CITIES, openings }, w.call.signal)
@@ -80,9 +80,4 @@ test('an unknown state or standby is refused, and an unreadable record means "al
   await w.put(KEY, Buffer.from('{"inStep":7}'))
   await w.seconds(1)
   expect(await w.get()).toMatchObject({ state: 'alone' })
-})
-
-test('nothing is recorded while a server of 0.5.0 may run', async () => {
-  await using w = await world(5)
-  expect([await w.set('alone'), w.view.record(KEY)]).toMatchObject([{ state: 'not-kept' }, undefined])
 })

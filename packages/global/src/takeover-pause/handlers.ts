@@ -3,28 +3,13 @@ import type { PauseTakeoversRequest, TakeoverPause, TakeoverServiceDefinition } 
 import type { HandlersOf } from '@meridian/rpc'
 import { StampedWriter } from '@meridian/store'
 import type { Operation, Store, Txn, TxnOutcome } from '@meridian/store'
-import {
-  checkClusterVersion,
-  identityText,
-  invalidField,
-  MeridianError,
-  operationId,
-  wallMsIn,
-} from '@meridian/topology'
+import { identityText, invalidField, MeridianError, operationId, wallMsIn } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { unlessRepeated } from '../ownership/operation-record.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { checkedReason } from '../request-checks.ts'
-import {
-  PAUSE_KEY,
-  PAUSE_MS_MAX,
-  PAUSE_MS_MIN,
-  PAUSE_VERSION,
-  pauseCodec,
-  pauseOf,
-  toWirePause,
-} from './pause-record.ts'
+import { PAUSE_KEY, PAUSE_MS_MAX, PAUSE_MS_MIN, pauseCodec, pauseOf, toWirePause } from './pause-record.ts'
 import type { PauseRecord } from './pause-record.ts'
 
 export interface PauseParts {
@@ -61,8 +46,6 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
         ...(operation !== undefined && { operation }),
         ...checkedEnd(request, Math.round(wallMs())),
       }
-      // Older servers would still take over.
-      checkClusterVersion(view.clusterVersion, PAUSE_VERSION, 'to pause takeovers')
       if (!request.validateOnly) {
         const txn = guarded(view, { kind: 'put', key: PAUSE_KEY, value: pauseCodec.encode(pause) }, once)
         // With a stamp, so that a server with a wrong clock sets no end.

@@ -9,9 +9,6 @@ import type { GlobalView } from '../global-view.ts'
  */
 export const PAUSE_KEY = '/takeover-pause'
 
-/** The cluster version from which on takeovers can be paused. Older servers would ignore the record. */
-export const PAUSE_VERSION = 4
-
 export const PAUSE_MS_MIN = 1000
 export const PAUSE_MS_MAX = 86_400_000
 

@@ -105,6 +105,4 @@ test('what is refused or only checked changes nothing', async () => {
     })
   expect((await w.pause({ forMs: 86_400_000, validateOnly: true })).pause?.remainingMs).toBe(86_400_000)
   expect(pauseOf(w.view)).toBeUndefined()
-  await using old = await world(3)
-  await expect(old.pause({ forMs: 5000 })).rejects.toMatchObject({ code: 'VERSION_MISMATCH' })
 })

@@ -22,7 +22,6 @@ it.each<[string, Reports, string | undefined]>([
   ],
   ['one of two others confirms it', { eu: [], ap: 'UNAVAILABLE', sa: [] }, undefined],
   ['no other region is left', { eu: [] }, undefined],
-  ['the other region is not upgraded yet', { eu: [], ap: 'VERSION_MISMATCH' }, undefined],
 ])('whether a region counts as silent, when %s', async (_, reports, doubt) => {
   const from = (asked: string) => {
     const report = reports[asked] ?? []

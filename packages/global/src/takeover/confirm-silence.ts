@@ -6,7 +6,7 @@ export interface RegionProbes {
   /** The region of this server. */
   readonly own: RegionId
   fromHere(region: RegionId): Promise<readonly string[]>
-  /** @throws MeridianError if no server of `asked` tells it; VERSION_MISMATCH if they are too old for it */
+  /** @throws MeridianError if no server of `asked` tells it */
   from(asked: RegionId, region: RegionId, signal: AbortSignal): Promise<readonly string[]>
 }
 
@@ -28,14 +28,13 @@ export async function doubtAboutSilence(
     } catch (error) {
       signal.throwIfAborted()
       if (!isMeridianError(error)) throw error
-      return { by, isTooOld: error.code === 'VERSION_MISMATCH' }
+      return { by }
     }
   }
   const others = renewing.filter((each) => each !== region && each !== probes.own)
   const reports = await Promise.all([probes.own, ...others].map(ask))
   for (const { by, heard: [address] = [] } of reports)
     if (address !== undefined) return `${region} still runs: ${address} answers ${by}`
-  const able = reports.filter(({ by, isTooOld }) => by !== probes.own && isTooOld !== true)
-  if (able.length === 0 || able.some(({ heard }) => heard !== undefined)) return undefined
-  return `no second region confirms that ${region} is silent: no answer from ${able.map(({ by }) => by).join(', ')}`
+  if (others.length === 0 || reports.some(({ by, heard }) => by !== probes.own && heard !== undefined)) return undefined
+  return `no second region confirms that ${region} is silent: no answer from ${others.join(', ')}`
 }

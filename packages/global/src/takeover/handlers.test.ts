@@ -45,7 +45,7 @@ it('an operator can fail over a region, and can see the plan first', async () =>
     code: 'REGION_UNKNOWN',
   })
   // After the drain has ended, the region may renew again.
-  await handlers.undrainRegion({ region: 'us' }, call)
+  await handlers.undrainRegion({ region: 'us', operation: '' }, call)
   const lease = await opened.store.get(regionLeaseKey(US), { signal: call.signal })
   expect(Buffer.from(lease?.value ?? []).toString()).toContain('"status":"live"')
 })
@@ -58,9 +58,26 @@ it('a late retry of a drain does not drain a region that has returned', async ()
     return (await opened.store.get(drainKey(US), { signal: call.signal })) !== undefined
   }
   expect(await isDrainedBy('first')).toBe(true)
-  await undrainRegion({ region: 'us' }, call)
+  await undrainRegion({ region: 'us', operation: '' }, call)
   expect(await isDrainedBy('first')).toBe(false)
   expect(await isDrainedBy('second')).toBe(true)
+})
+
+it.each([
+  ['ended a drain', true],
+  ['found no drain', false],
+])('a late retry of an undrain that %s does not end a newer drain', async (_, wasDrained) => {
+  await using opened = await openOperationRig()
+  const { drainRegion, undrainRegion } = takeoverHandlers(opened.parts)
+  const isDrainedAfter = async (operation: string) => {
+    await undrainRegion({ region: 'us', operation }, call)
+    return (await opened.store.get(drainKey(US), { signal: call.signal })) !== undefined
+  }
+  if (wasDrained) await drainRegion({ region: 'us', operation: 'older' }, call)
+  expect(await isDrainedAfter('first')).toBe(false)
+  await drainRegion({ region: 'us', operation: 'newer' }, call)
+  expect(await isDrainedAfter('first')).toBe(true)
+  expect(await isDrainedAfter('second')).toBe(false)
 })
 
 it('a region that another region still hears is never powered off, and is failed over only on demand', async () => {

@@ -49,11 +49,16 @@ export function takeoverHandlers(
     undrainRegion: async (request, call) => {
       const server = parts()
       const region = knownRegion(server, request.region)
+      // The id is optional, because the route of 0.8.0 takes none.
+      const once = request.operation
+        ? await unlessRepeated(server, operationId(request.operation), ['undrain', region], call.signal)
+        : { guards: [], operations: [] }
+      if (once === undefined) return {}
       // A region that was failed over by hand may renew again. A region that never had a lease has no bar to lift.
       if (server.globalView.record(regionLeaseKey(region)) !== undefined) {
         await server.verbs.liftBar(region, call.signal)
       }
-      await server.verbs.undrain(region, call.signal)
+      await server.verbs.undrain(region, call.signal, once)
       return {}
     },
 

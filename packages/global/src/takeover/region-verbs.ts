@@ -90,13 +90,14 @@ export class RegionVerbs {
     await this.#writer.commit(txn, undefined, signal)
   }
 
-  async undrain(region: RegionId, signal: AbortSignal): Promise<void> {
+  /** @param once as for `drain`. It is committed even if the region is not drained, because a drain may follow */
+  async undrain(region: RegionId, signal: AbortSignal, once: Txn = { guards: [], operations: [] }): Promise<void> {
     const key = drainKey(region)
     const present = await this.#options.store.get(key, { signal })
-    if (present === undefined) return
+    if (present === undefined && once.operations.length === 0) return
     const txn: Txn = {
-      guards: [{ kind: 'mod-revision', key, equals: present.modRevision }],
-      operations: [{ kind: 'delete', key }],
+      guards: [{ kind: 'mod-revision', key, equals: present?.modRevision ?? NONE }, ...once.guards],
+      operations: [...(present === undefined ? [] : [{ kind: 'delete', key } as const]), ...once.operations],
     }
     await this.#writer.commit(txn, undefined, signal)
   }

@@ -25,7 +25,6 @@ it.each<[string, Record<string, ErrorCode | 'yes' | 'hangs'>, string | undefined
   ['waits for no more than one region', { a: 'hangs', b: 'REGION_BUSY', c: 'yes' }, 'c confirms it'],
   ['waits while none confirms', { a: 'UNAVAILABLE', b: 'REGION_BUSY', c: 'VERSION_MISMATCH' }, undefined],
   ['goes on if no third region renews', {}, ALONE],
-  ['goes on beside servers of 0.2.0', { a: 'VERSION_MISMATCH' }, ALONE],
 ])('a takeover %s', async (_, answers, wanted) => {
   const ask = (asked: string): Promise<void> => {
     const answer = answers[asked] ?? 'yes'

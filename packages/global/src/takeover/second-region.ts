@@ -50,8 +50,6 @@ export async function secondRegion(
   } catch (error) {
     signal.throwIfAborted()
     if (!(error instanceof AggregateError) || !error.errors.every((each) => isMeridianError(each))) throw error
-    return error.errors.every((each) => isMeridianError(each, 'VERSION_MISMATCH'))
-      ? 'there is no other region that could confirm it'
-      : undefined
+    return others.length === 0 ? 'there is no other region that could confirm it' : undefined
   }
 }

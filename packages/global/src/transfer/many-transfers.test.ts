@@ -10,7 +10,6 @@ import {
   poolName,
   rangeId,
   rangeKey,
-  SHARED_STREAMS_VERSION,
   shardId,
   shardIdParts,
   token,
@@ -33,7 +32,6 @@ async function tenantsWorld(count: number) {
   const stack = new AsyncDisposableStack()
   const server = stack.use(await openGlobalServer(new MemoryCluster({ clock }), 'a', undefined, { clock }))
   const { store, view, service: ownership, signal } = server
-  vi.spyOn(view, 'clusterVersion', 'get').mockReturnValue(SHARED_STREAMS_VERSION)
   for (const region of [EAST, WEST]) await registerRegion(store, { region, displayName: region, servers: [] })
   const create = { kind: 'create-keyspace', keyspace: CITIES, owner: EAST, standbys: [WEST] } as const
   const [whole] = (await ownership.mutate(nextOperation(), create, signal)).ranges as [RangeDescriptor]

@@ -1,7 +1,7 @@
 import { InterruptibleSleep } from '@meridian/loop'
 import type { LoopScope } from '@meridian/loop'
 import type { Leadership } from '@meridian/store'
-import { getOrInsert, isMeridianError, operationId, SHARED_STREAMS_VERSION } from '@meridian/topology'
+import { getOrInsert, isMeridianError, operationId } from '@meridian/topology'
 import type { OperationId, RangeId, RegionId } from '@meridian/topology'
 import type { TransferEntry } from '../journal/journal.ts'
 import { FreezePace } from './freeze-pace.ts'
@@ -140,8 +140,7 @@ export class TransferRounds {
   }
 
   #shares({ rangeId }: TransferEntry): boolean {
-    const { view } = this.#options
-    return view.clusterVersion >= SHARED_STREAMS_VERSION && view.range(rangeId)?.pool !== undefined
+    return this.#options.view.range(rangeId)?.pool !== undefined
   }
 
   #round(): void {

@@ -51,29 +51,17 @@ test('servers and nodes that report no version count as 0.1.0; a decommissioned 
 })
 
 const pool = poolName('shop')
+const relabels = { pool, capacity: 1000, abilities: ['split', 'relabel', 'lag'] }
 test.each<[string, Partial<NodeRecord>, boolean]>([
   ['the reference node', {}, true],
-  ['the PostgreSQL agent', { pool, capacity: 1000, abilities: ['split', 'lag'] }, true],
-  ['the agent with integer keys', { pool, capacity: 1000, abilities: ['split', 'lag', 'integer-keys'] }, true],
-  ['another data plane', { pool, capacity: 1000, abilities: [] }, false],
-  ['another data plane with the same abilities', { pool, capacity: 100, abilities: ['split', 'lag'] }, false],
-])('whether format 4 holds cluster version 5 back: %s', (_, declared, holdsBack) => {
-  const releases = [{ server: 's:1', version: '0.5.0', format: 5 }]
+  ['the PostgreSQL agent', { ...relabels, clientAddress: 'db:5432' }, true],
+  ['another data plane with the same abilities', relabels, false],
+  ['another data plane of format 4', { pool, format: 4 }, false],
+  ['another data plane of format 3', { pool, format: 3 }, true],
+])('whether a node of the previous release holds cluster version 8 back: %s', (_, declared, holdsBack) => {
+  const releases = [{ server: 's:1', version: '0.9.0', format: 8 }]
   const region = { region: EU, displayName: 'EU', servers: ['s:1'], releases }
-  const processes = processesOf(region, [node('n1', { version: '0.4.0', format: 4, ...declared })])
-  if (holdsBack) expect(() => nextClusterVersion(4, processes)).toThrow('node n1 of eu (0.4.0)')
-  else expect(nextClusterVersion(4, processes)).toBe(5)
-})
-
-test.each<[string, Partial<NodeRecord>, boolean]>([
-  ['the reference node', {}, true],
-  ['the PostgreSQL agent', { pool, capacity: 1000, abilities: ['split', 'relabel', 'lag', 'uuid-keys'] }, true],
-  ['another data plane', { pool, capacity: 1000, abilities: ['split'] }, false],
-  ['another data plane of format 4', { pool, version: '0.4.0', format: 4 }, false],
-])('whether format 5 holds cluster version 6 back: %s', (_, declared, holdsBack) => {
-  const releases = [{ server: 's:1', version: '0.6.0', format: 6 }]
-  const region = { region: EU, displayName: 'EU', servers: ['s:1'], releases }
-  const processes = processesOf(region, [node('n1', { version: '0.5.0', format: 5, ...declared })])
-  if (holdsBack) expect(() => nextClusterVersion(5, processes)).toThrow('node n1 of eu (0.5.0)')
-  else expect(nextClusterVersion(5, processes)).toBe(6)
+  const processes = processesOf(region, [node('n1', { version: '0.8.0', format: 7, ...declared })])
+  if (holdsBack) expect(() => nextClusterVersion(7, processes)).toThrow('node n1 of eu (0.8.0)')
+  else expect(nextClusterVersion(7, processes)).toBe(8)
 })

@@ -2,7 +2,7 @@ import type { MeridianClient } from '@meridian/client'
 import { ERASURES_PER_CALL } from '@meridian/global'
 import { pollUntil } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
-import { BackupServiceDefinition, TenantDataServiceDefinition, UpgradeServiceDefinition } from '@meridian/protocol'
+import { BackupServiceDefinition, TenantDataServiceDefinition } from '@meridian/protocol'
 import type { ReadTierResponse } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import {
@@ -15,7 +15,6 @@ import {
   keyBytes,
   MeridianError,
   operationId,
-  POOLS_VERSION,
   rangeId,
   rangeIsOpen,
   restoreFloor,
@@ -85,7 +84,6 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
   const { client, clock, files, manifest, without, onProgress, signal } = options
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
-  await checkPools(options, world)
   checkDatabases(options, world)
   const before = await presentRecords(options)
   const restricted = restrictedRanges(before)
@@ -132,7 +130,6 @@ export async function planRestore(options: RestoreOptions): Promise<RestorePlan>
   const { files, manifest } = options
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
-  await checkPools(options, world)
   checkDatabases(options, world)
   // From the map, because a cut of the global tier is a commit. So it lacks the rules that an interrupted restore has kept.
   const restricted = options.client.router.map.global.ranges.list().filter(allowedRegions)
@@ -143,17 +140,6 @@ const outcomeOf = (world: BackupWorld, manifest: Manifest, planned: readonly Pla
   ranges: planned.filter(({ data }) => data !== undefined).length,
   withoutData: world.ranges.filter((range) => manifest.lost.includes(range.rangeId) || world.isLeftOut(range)),
 })
-
-/** @throws MeridianError VERSION_MISMATCH if a server may run that would give a range of a pool to any node, or ignore a rule */
-async function checkPools({ client, timeoutMs, signal }: RestoreOptions, world: BackupWorld): Promise<void> {
-  if (!world.hasSubjects && world.ranges.every((range) => (range.pool ?? allowedRegions(range)) === undefined)) return
-  const { clusterVersion } = await client.calls.of(UpgradeServiceDefinition, { timeoutMs, signal }).getUpgrade({})
-  if (clusterVersion < POOLS_VERSION)
-    throw new MeridianError(
-      'VERSION_MISMATCH',
-      'The backup has node pools, schemas, parameters or residency rules. Finalize the upgrade of this cluster first: meridian upgrade status',
-    )
-}
 
 /** @throws MeridianError REGION_BUSY if a database may have an endless lease, and no agent that would end it */
 function checkDatabases({ client, without, poweredOff = false }: RestoreOptions, world: BackupWorld): void {

@@ -1,4 +1,4 @@
-import { canRun, formatMs, MeridianError, regionId } from '@meridian/topology'
+import { canRun, checkRelease, isOlderVersion, RELEASE, formatMs, MeridianError, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { OperationContext } from '../context.ts'
 import { UpgradeRun } from './upgrade-run.ts'
@@ -80,6 +80,7 @@ async function checkedRegions(
     const text = `${version} cannot run here: the cluster version is ${clusterVersion}, and "upgrade finalize" is for good`
     throw new MeridianError('VERSION_MISMATCH', text)
   }
+  if (!isOlderVersion(version, RELEASE.version)) checkRelease({ ...RELEASE, version, format: Infinity }, clusterVersion)
   const known = new Set(processes.map(({ region }) => region))
   const unknown = named.find((region) => !known.has(region))
   if (unknown !== undefined) throw new MeridianError('REGION_UNKNOWN', `There is no region ${unknown}.`)

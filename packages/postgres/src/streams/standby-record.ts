@@ -3,19 +3,17 @@ import { SynchronousServiceDefinition } from '@meridian/protocol'
 import type { SynchronousRecord } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
-import { isMeridianError, nodeId } from '@meridian/topology'
+import { nodeId } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import type { Recorded } from './plan/step.ts'
 
 // In synchronous mode, a failover must know whether the standby has every acknowledged commit, and cannot ask the lost
 // owner. So the owner's agent keeps a record in the global tier, the etcd that spans the regions: `in-step` while
-// commits wait for the standby, `alone` before they stop waiting, and `none` without such a standby. `not-kept` means
-// that the cluster is too old for such records. Each write carries the last known revision, so that a delayed request
-// fails.
+// commits wait for the standby, `alone` before they stop waiting, and `none` without such a standby. Each write carries
+// the last known revision, so that a delayed request fails.
 
 const ANSWER_MS_MAX = 5_000
-const STATES = ['not-kept', 'none', 'alone', 'in-step'] as const
-const NOT_KEPT: SynchronousRecord = { state: 'not-kept', standby: '', revision: 0n }
+const STATES = ['none', 'alone', 'in-step'] as const
 
 /** What the running agent knows of its record. This class does no I/O. */
 export class KnownRecord {
@@ -70,12 +68,6 @@ export class StandbyRecord extends KnownRecord {
     call: (client: Client) => Promise<{ record: SynchronousRecord | undefined }>,
   ): Promise<SynchronousRecord | undefined> {
     const api = this.#api
-    try {
-      return (await api.ask(() => call(clientOf(SynchronousServiceDefinition, this.#pool.channel(api.address))))).record
-    } catch (error) {
-      // A server of 0.5.0 lacks this service. While one runs, the cluster version is below 6, so no record is kept.
-      if (isMeridianError(error, 'VERSION_MISMATCH')) return NOT_KEPT
-      throw error
-    }
+    return (await api.ask(() => call(clientOf(SynchronousServiceDefinition, this.#pool.channel(api.address))))).record
   }
 }

@@ -7,7 +7,6 @@ import {
   isMeridianError,
   keyOfTenant,
   loadPolicyOf,
-  SHARED_STREAMS_VERSION,
   tenantTypeOf,
 } from '@meridian/topology'
 import type { KeyspaceName, Revision } from '@meridian/topology'
@@ -70,8 +69,7 @@ export async function followDemand(
 
 function isFollowed({ globalView, nodesOf }: ServerParts, keyspace: KeyspaceName): boolean {
   const first = globalView.ranges.get(keyspace, EMPTY_KEY)
-  if (first?.pool === undefined || globalView.isRestoring || globalView.clusterVersion < SHARED_STREAMS_VERSION)
-    return false
+  if (first?.pool === undefined || globalView.isRestoring) return false
   return (
     globalView.ranges.list(keyspace).some(({ demandRegions = [] }) => demandRegions.length > 0) &&
     tenantTypeOf(nodesOf(first.owner) ?? [], first) !== undefined

@@ -40,8 +40,7 @@ export async function weighBySize(
       )
       if (unasked[0] !== undefined) return `${owner} did not report the sizes of its tenants: ${unasked[0].reason}`
       for (const { tenant, size, rowBytes } of found) {
-        if (size === undefined || rowBytes === undefined)
-          return `the agent of ${owner} runs an older release. Upgrade it`
+        if (size === undefined || rowBytes === undefined) return `${owner} did not report the size of tenant ${tenant}`
         tenants.push({ tenant, owner, weight: rowBytes, bytes: size.bytes, estimated: !size.rowsExact })
       }
       const last = found[MEASURED_MAX - 1]

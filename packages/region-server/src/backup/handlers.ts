@@ -50,7 +50,7 @@ const CHUNK_BYTES = 512 * 1024
 
 export interface BackupParts {
   readonly globalStore: GlobalStore
-  readonly globalView: Pick<GlobalView, 'regions' | 'clusterVersion' | 'mirror'>
+  readonly globalView: Pick<GlobalView, 'regions' | 'mirror'>
   readonly region: RegionId
   readonly rollouts: Pick<Rollouts, 'texts'>
   readonly regionStore: Store

@@ -4,7 +4,6 @@ import { pollUntil } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { ChannelPool } from '@meridian/rpc'
 import {
-  checkClusterVersion,
   formatKey,
   getOrInsert,
   homeRangeEnd,
@@ -18,7 +17,6 @@ import {
   poolCan,
   rangeIsOpen,
   regionLeaseKey,
-  SHARED_STREAMS_VERSION,
   tenantTypeOf,
 } from '@meridian/topology'
 import type {
@@ -88,12 +86,11 @@ export class RangeBounds {
     return [...globalView.regions.keys()].flatMap((region) => [...(nodesOf(region) ?? [])])
   }
 
-  /** @throws MeridianError KEYSPACE_UNKNOWN, VERSION_MISMATCH, INVALID_ARGUMENT, TOO_MANY_SHARDS */
+  /** @throws MeridianError KEYSPACE_UNKNOWN, INVALID_ARGUMENT, TOO_MANY_SHARDS */
   checkCanCut(keyspace: KeyspaceName, keys: readonly Key[] = []): void {
-    const { ranges, clusterVersion } = this.#options.globalView
+    const { ranges } = this.#options.globalView
     const [range] = ranges.list(keyspace)
     if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
-    checkClusterVersion(clusterVersion, SHARED_STREAMS_VERSION, 'to place tenants and to merge their shards')
     if (!this.canRelabel(range)) throw inability(range, 'relabel')
     const added = new Set(keys.filter((key) => ranges.get(keyspace, key) === undefined)).size
     const count = ranges.list(keyspace).length + added
@@ -226,10 +223,10 @@ export class RangeBounds {
   }
 
   #unneeded(keyspace: KeyspaceName): Bound[] {
-    const { ranges, clusterVersion } = this.#options.globalView
+    const { ranges } = this.#options.globalView
     const all = ranges.list(keyspace)
     const bounds: Bound[] = []
-    if (clusterVersion < SHARED_STREAMS_VERSION || !this.canRelabel(all[0] ?? {})) return bounds
+    if (!this.canRelabel(all[0] ?? {})) return bounds
     let left: RangeDescriptor | undefined
     for (const right of all) {
       if (

@@ -10,7 +10,7 @@ import type { Inventory } from './inventory.ts'
 
 export interface ClusterParts {
   readonly region: RegionId
-  readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'clusterVersion'>
+  readonly globalView: Pick<GlobalView, 'ranges' | 'regions'>
   readonly ownership: Pick<OwnershipService, 'catchUp' | 'seeOwnChanges'>
   readonly regionView: Pick<RegionView, 'moves' | 'pages' | 'expected' | 'waitFor'>
   readonly regionWriter: Pick<StampedWriter, 'commit'>

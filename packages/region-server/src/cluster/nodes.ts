@@ -1,9 +1,7 @@
 import type { NodeOperationServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
-  checkClusterVersion,
   counted,
-  EXPECTED_NODES_VERSION,
   expectedKey,
   expectedNodeCodec,
   isAddress,
@@ -86,8 +84,7 @@ function addressOf({ host, port }: { readonly host: string; readonly port: numbe
   throw badField('host', `${quoted(host)} is no host name or IP address`)
 }
 
-function checkRoom({ globalView: { clusterVersion }, inventory, region }: ClusterParts): void {
-  checkClusterVersion(clusterVersion, EXPECTED_NODES_VERSION, 'to register a node before its start')
+function checkRoom({ inventory, region }: ClusterParts): void {
   if (inventory.pending(region).length >= PENDING_MAX)
     throw new MeridianError('REGION_BUSY', `${PENDING_MAX} nodes of ${region} are pending: start or remove some first`)
 }

@@ -20,8 +20,6 @@ export function appended(log: EventLog, source: string, head: SourceHead, events
 
 /** Gives new events of a source their places. */
 export function numbered(log: EventLog, source: string, events: readonly EventFacts[], nowMs: number): StoredEvent[] {
-  if (!log.store.isRegional)
-    return events.map((event, at) => ({ ...event, number: (log.heads.get(source)?.next ?? 0) + at }))
   const lastMs = log.all.at(-1)?.stored.orderMs ?? 0
   const orderMs = Math.round(Math.max(nowMs, Math.min(lastMs + 1, nowMs + AHEAD_MS_MAX)))
   let number = log.end.in(source)?.number ?? 0

@@ -24,7 +24,7 @@ async function tier() {
 async function region(): Promise<EventLog> {
   const [[globalStore, mirror], [regionStore, regionMirror]] = [await tier(), await tier()]
   const view = new GlobalView(mirror)
-  const globalView = { mirror, clusterVersion: 5, record: (key: string) => view.record(key), payloads: view.payloads }
+  const globalView = { mirror, record: (key: string) => view.record(key), payloads: view.payloads }
   const tiers = { globalStore, globalView, regionStore, regionMirror }
   return new EventLog(new EventStore(tiers, systemClock))
 }

@@ -2,22 +2,19 @@ import type { GlobalView } from '@meridian/global'
 import type { Clock } from '@meridian/loop'
 import type { Guard, Operation, Store, StoreRecord } from '@meridian/store'
 import type { Mirror } from '@meridian/store/mirror'
-import { SETTINGS_KEY } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
 
-/** From this cluster version on, events are in the regions' stores. Older servers look for them in the global tier. */
-const REGIONAL_EVENTS_VERSION = 5
 /** After a failed commit, the store counts as failing for so long, ms. */
 const FAILING_MS = 30_000
 
 export interface EventTiers {
   readonly globalStore: Store
-  readonly globalView: Pick<GlobalView, 'mirror' | 'clusterVersion' | 'record' | 'payloads'>
+  readonly globalView: Pick<GlobalView, 'mirror' | 'record' | 'payloads'>
   readonly regionStore: Store
   readonly regionMirror: Mirror
 }
 
-/** Writes events and the state of deliveries to the tier that keeps them at the present cluster version. */
+/** Writes events and the state of deliveries to the store of the region. */
 export class EventStore {
   readonly tiers: EventTiers
   readonly #clock: Clock
@@ -26,10 +23,6 @@ export class EventStore {
   constructor(tiers: EventTiers, clock: Clock) {
     this.tiers = tiers
     this.#clock = clock
-  }
-
-  get isRegional(): boolean {
-    return this.tiers.globalView.clusterVersion >= REGIONAL_EVENTS_VERSION
   }
 
   get isFailing(): boolean {
@@ -61,13 +54,13 @@ export class EventStore {
    * @returns false if there was nothing to write
    */
   async commit(decide: () => readonly Operation[], signal: AbortSignal): Promise<boolean> {
-    const { globalStore, globalView, regionStore, regionMirror } = this.tiers
+    const { regionStore: store, regionMirror: mirror } = this.tiers
     for (let operations = decide(); operations.length > 0; operations = decide()) {
-      const [store, mirror] = this.isRegional ? [regionStore, regionMirror] : [globalStore, globalView.mirror]
-      // The settings are compared, so that whoever sees cluster version 5 has all events of the global tier.
-      const guards = [...operations.map(({ key }) => key), ...(this.isRegional ? [] : [SETTINGS_KEY])].map(
-        (key): Guard => ({ kind: 'mod-revision', key, equals: mirror.get(key)?.modRevision ?? (0n as Revision) }),
-      )
+      const guards = operations.map(({ key }): Guard => ({
+        kind: 'mod-revision',
+        key,
+        equals: mirror.get(key)?.modRevision ?? (0n as Revision),
+      }))
       const { committed, revision } = await store.txn({ guards, operations }, signal).catch((error: unknown) => {
         if (!signal.aborted) this.#failedMs = this.#clock.nowMs()
         throw error

@@ -1,8 +1,7 @@
 import type { SideDuty } from '@meridian/loop'
 import type { Duty } from '@meridian/store'
-import { EVENT_PREFIXES, MEMBER_PREFIX, regionalLogName, SETTINGS_KEY } from '@meridian/topology'
+import { EVENT_PREFIXES, MEMBER_PREFIX, regionalLogName } from '@meridian/topology'
 import type { FeatureMeans } from '../features/feature.ts'
-import type { Tiers } from '../start/tiers.ts'
 import { deliverWebhooks } from '../webhooks/deliver-webhooks.ts'
 import { forgetRemoved } from '../webhooks/state-copies.ts'
 import type { WebhookParts } from '../webhooks/webhook-handlers.ts'
@@ -14,15 +13,13 @@ import type { EventParts } from './event-handlers.ts'
 import { EventLog } from './event-log.ts'
 import { GLOBAL_SOURCE } from './event-records.ts'
 import { EventStore } from './event-store.ts'
-import { moveOldEvents } from './move-old-events.ts'
+import { moveOldEvents } from '../migrate/move-old-events.ts'
 import { publishEvents } from './publish-events.ts'
 import { watchGlobalTier } from './watch-global-tier.ts'
 
 export interface OpenedEvents {
   readonly parts: Pick<WebhookParts, 'events' | 'webhookNames' | 'postWebhook'> &
     Pick<EventParts, 'eventChanges' | 'eventExchange'>
-  /** For the leader of the global tier. They rest from cluster version 5 on. */
-  readonly globalDuties: readonly Duty[]
   /** For the controller of the region. */
   readonly regionalDuties: readonly Duty[]
 }
@@ -39,50 +36,39 @@ export function openEvents(
   const store = new EventStore(tiers, clock)
   const [events, names] = [running.use(new EventLog(store)), running.use(new WebhookNames(mirror))]
   const changes = new Changes(clock)
-  running.use(store.watch([...EVENT_PREFIXES, MEMBER_PREFIX, SETTINGS_KEY], () => changes.tell()))
+  running.use(store.watch([...EVENT_PREFIXES, MEMBER_PREFIX], () => changes.tell()))
   const log = options.log.child({ component: 'events' })
   const means = { events, names, changes, clock, random, wallMs: () => physical.nowMs(), log }
   const exchange = new EventExchange({ ...means, region, globalView, confinement, pool })
   const parts = { events, eventChanges: changes, eventExchange: exchange, webhookNames: names, postWebhook: post }
-  if (post === undefined) return { parts, globalDuties: [], regionalDuties: [] }
+  if (post === undefined) return { parts, regionalDuties: [] }
 
   const global = { name: GLOBAL_SOURCE, storeId: '', store: globalStore, mirror }
   const storeId = `${identity.incarnation} ${identity.id}`
   const source = { name: regionalLogName(region), storeId, store: regionStore, mirror: regionMirror }
   const publishGlobal: SideDuty = (...run) => publishEvents({ ...means, source: global }, ...run)
   const deliver: SideDuty = (signal) => deliverWebhooks({ ...means, post }, signal)
-  const dutyIn =
-    (elected: Tiers['regionMirror']) =>
-    (name: string, isDue: () => boolean, work: SideDuty): Duty =>
-      aside(name, async ({ token }, signal, report) => {
-        // The mirror then has what the last leader wrote.
-        await elected.waitFor(token, signal)
-        await changes.during(isDue, work, signal, report)
-      })
-  const [globalDuty, regionalDuty] = [dutyIn(mirror), dutyIn(regionMirror)]
-  const [isRegional, isGlobal] = [() => store.isRegional, () => !store.isRegional]
+  const regionalDuty = (name: string, isDue: () => boolean, work: SideDuty): Duty =>
+    aside(name, async ({ token }, signal, report) => {
+      // The mirror then has what the last controller wrote.
+      await regionMirror.waitFor(token, signal)
+      await changes.during(isDue, work, signal, report)
+    })
+  const always = (): boolean => true
   // A region with a new store first gets its earlier events back from the others.
   const hasOwnEvents = (): boolean => events.heads.has(source.name) || exchange.isCurrent
   return {
     parts,
-    globalDuties: [
-      globalDuty('events of the global tier', isGlobal, publishGlobal),
-      globalDuty('webhooks', isGlobal, deliver),
-    ],
     regionalDuties: [
-      regionalDuty(
-        'events of the region',
-        () => isGlobal() || hasOwnEvents(),
-        (...run) => publishEvents({ ...means, source }, ...run),
-      ),
-      regionalDuty('events of an outage', isRegional, (...run) =>
+      regionalDuty('events of the region', hasOwnEvents, (...run) => publishEvents({ ...means, source }, ...run)),
+      regionalDuty('events of an outage', always, (...run) =>
         watchGlobalTier({ ...means, source, agent, exchange }, ...run),
       ),
-      regionalDuty('events of other regions', isRegional, (...run) => exchange.run(...run)),
+      regionalDuty('events of other regions', always, (...run) => exchange.run(...run)),
       regionalDuty('events of the global tier', () => exchange.actsForGlobalTier, publishGlobal),
-      regionalDuty('events of 0.4.0', isRegional, (signal) => moveOldEvents({ ...means, exchange }, signal)),
+      regionalDuty('old events', always, (signal) => moveOldEvents({ ...means, exchange }, signal)),
       regionalDuty('webhooks', () => exchange.sends, deliver),
-      regionalDuty('removed webhooks', isRegional, (signal) => forgetRemoved(store, names, changes, signal)),
+      regionalDuty('removed webhooks', always, (signal) => forgetRemoved(store, names, changes, signal)),
     ],
   }
 }

@@ -3,7 +3,6 @@ import {
   MoratoriumServiceDefinition,
   RegionServiceDefinition,
   SettingsServiceDefinition,
-  StandstillServiceDefinition,
   UpgradeServiceDefinition,
 } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
@@ -26,6 +25,5 @@ export const regions = feature({
     implement(SettingsServiceDefinition, global.settings),
     implement(UpgradeServiceDefinition, global.upgrade),
     implement(MoratoriumServiceDefinition, global.moratorium),
-    implement(StandstillServiceDefinition, { standStill: global.moratorium.standStill }),
   ],
 })

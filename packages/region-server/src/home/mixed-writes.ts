@@ -129,7 +129,6 @@ async function changeBreakage(
   const moving = goals.filter(({ from, to }) => from.owner !== to.owner)
   const targets = new Map(moving.map(({ key, to }) => [key, to.owner]))
   const parts = ({ tenant, otherTenant }: MixedWrites): boolean => {
-    // An agent of 0.5.0 answers with its other counts.
     if (otherTenant === undefined) return false
     const [key, other] = [keyOfTenant(type, tenant), keyOfTenant(type, otherTenant)]
     // If both move, the count comes twice.

@@ -25,7 +25,7 @@ import {
 import { ageOf, checkedSchedule } from './backup-schedule.ts'
 import { nextBackupWallMs } from './backup-scheduler.ts'
 import type { RunBackupTask } from './backup-storage.ts'
-import { askedBy, checkJobsVersion } from './job-request.ts'
+import { askedBy } from './job-request.ts'
 import { awaitPresentValues, checkNoneMissing } from '../payloads/payloads.ts'
 import { badField } from '../request-fields.ts'
 
@@ -62,7 +62,6 @@ export function backupJobHandlers(
       const { place: name, encrypted, leaveOutRestricted } = request
       const [url, region] = [checkedUrl(request.url), knownRegion(server, request.region)]
       const { next } = await changePlace(server, request, signal, (held) => {
-        checkJobsVersion(view, 'backups by the servers')
         checkRunsJobs(server, region)
         checkBesideOthers(view, name, url)
         const wanted = { name, url, region, encrypted, leaveOutRestricted }

@@ -13,11 +13,10 @@ const MAIN = { place: 'main', url: 's3://bucket/world', region: 'eu', encrypted:
 const { signal } = call
 
 /** Servers over one global tier in memory. The test answers their tasks, and sets the wall clock. */
-async function openCluster(clusterVersion = 4) {
+async function openCluster() {
   const stack = new AsyncDisposableStack()
   const rig = stack.use(await openOperationRig())
   const { store, globalView: view, ownership, hlc } = rig
-  Object.defineProperty(view, 'clusterVersion', { value: clusterVersion })
   const time = { wallMs: Date.parse('2027-01-15T12:00:00Z') }
   const wallMs = () => time.wallMs
   const clock = { ...systemClock, sleep: (ms, ended) => systemClock.sleep(Math.min(ms, 20), ended) }
@@ -104,11 +103,6 @@ it.each([
     removed: true,
   })
   expect(cluster.globalView.revision).toBe(revision)
-})
-
-it('needs cluster version 4', async () => {
-  await using cluster = await openCluster(3)
-  await expect(cluster.setPlace()).rejects.toMatchObject({ code: 'VERSION_MISMATCH' })
 })
 
 it('only a server of its region makes the backup to a place, one at a time, and the next server goes on', async () => {

@@ -1,9 +1,7 @@
 import { checkedReason } from '@meridian/global'
-import type { GlobalView, JobRecord } from '@meridian/global'
-import { checkClusterVersion, identityText, MeridianError, operationId } from '@meridian/topology'
+import type { JobRecord } from '@meridian/global'
+import { identityText, MeridianError, operationId } from '@meridian/topology'
 import type { Identity } from '@meridian/topology'
-
-const SERVER_JOBS_VERSION = 4
 
 /** Who asks for a job, and why. @throws MeridianError INVALID_ARGUMENT, REQUEST_TOO_LARGE */
 export function askedBy(
@@ -15,11 +13,6 @@ export function askedBy(
     reason: checkedReason(request.reason),
     requester: caller === undefined ? checkedReason(request.requester) : identityText(caller),
   }
-}
-
-/** Older nodes and servers refuse the calls that a job makes. @throws MeridianError VERSION_MISMATCH */
-export function checkJobsVersion({ clusterVersion }: Pick<GlobalView, 'clusterVersion'>, what: string): void {
-  checkClusterVersion(clusterVersion, SERVER_JOBS_VERSION, `for ${what}`)
 }
 
 export function busyWith({ operation, subject }: JobRecord): MeridianError {

@@ -7,7 +7,7 @@ import type { RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import { MeridianError, wallMsIn } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
-import { askedBy, busyWith, checkJobsVersion } from './job-request.ts'
+import { askedBy, busyWith } from './job-request.ts'
 import { badField } from '../request-fields.ts'
 import { restartClient, RESTARTING, restartsOf } from './restart-job.ts'
 import type { RestartSources } from './restart-job.ts'
@@ -39,7 +39,6 @@ export function restartHandlers(
       const before = new Date(Math.min(given ?? Infinity, wallMs()))
       const asked = request.validateOnly ? undefined : askedBy(request, caller)
       const first = (): JobStep => {
-        checkJobsVersion(view, 'a restart by the servers')
         const [running] = restartsOf(view, region)
         if (running !== undefined) throw busyWith(running)
         return { phase: RESTARTING }

@@ -17,8 +17,7 @@ export interface PublishedTier {
 
 /**
  * Publishes until `signal` aborts. Only the leader of the region publishes, but a second publisher does no harm: the
- * same history gives the same messages. Servers of version 0.2.0 elect a publisher of their own, so a region that is
- * being upgraded may have two.
+ * same history gives the same messages.
  */
 export async function publish(
   tiers: readonly PublishedTier[],

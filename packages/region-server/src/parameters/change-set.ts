@@ -13,7 +13,7 @@ import {
   Versions,
 } from '@meridian/topology'
 import type { ParameterSet } from '@meridian/topology'
-import { askedBy, checkJobsVersion } from '../jobs/job-request.ts'
+import { askedBy } from '../jobs/job-request.ts'
 import { badField } from '../request-fields.ts'
 import { steered } from '../rollouts/handlers.ts'
 import { startRollout } from '../rollouts/start-rollout.ts'
@@ -37,7 +37,6 @@ export async function applySet(
   checkParameterSet(set)
   const asked = validateOnly ? undefined : askedBy(request, call.caller)
   await ownership.catchUp(signal)
-  checkJobsVersion(view, 'a parameter set')
   const { versions } = rollouts.texts
   const earlier = asked && view.jobs.get(asked.operation)
   if (earlier !== undefined) {

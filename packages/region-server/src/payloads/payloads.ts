@@ -15,7 +15,6 @@ import {
   MeridianError,
   messageOf,
   PAYLOAD_PREFIX,
-  PAYLOADS_VERSION,
   referencedDigest,
   referenceTo,
   WEBHOOK_PREFIX,
@@ -36,7 +35,7 @@ export interface PayloadSources {
   readonly region: RegionId
   readonly regionStore: Store
   readonly regionMirror: Pick<Mirror, 'get' | 'waitFor'>
-  readonly globalView: Pick<GlobalView, 'regions' | 'clusterVersion' | 'unreadable'>
+  readonly globalView: Pick<GlobalView, 'regions' | 'unreadable'>
   readonly confinement: Pick<Confinement, 'has'>
   readonly pool: ChannelPool
   readonly clock: Clock
@@ -60,9 +59,9 @@ export class Payloads {
 
   /** Whether the global tier should have only the digest of this record. A cluster of one region moves only its secrets. */
   wantsDigest({ key, value }: Pick<StoreRecord, 'key' | 'value'>): boolean {
-    const { globalView, confinement, region } = this.#sources
+    const { confinement, region } = this.#sources
     if (!isPayloadRecord(key) || referencedDigest(value) !== undefined) return false
-    if (globalView.clusterVersion < PAYLOADS_VERSION || confinement.has(region)) return false
+    if (confinement.has(region)) return false
     return isSecret(key) || this.#others().length > 0
   }
 

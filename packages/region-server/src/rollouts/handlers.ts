@@ -18,7 +18,6 @@ import {
   TEXT_LIMITS,
 } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
-import { checkJobsVersion } from '../jobs/job-request.ts'
 import { badField } from '../request-fields.ts'
 import { chosenUpTo, pageToken, readPageToken } from '../view/limits.ts'
 import { servedRegions, stepTo } from './rollout-job.ts'
@@ -38,9 +37,8 @@ export function rolloutHandlers(parts: () => RolloutParts): HandlersOf<typeof Ro
     steered(parts(), verb, request, call.signal)
   return {
     putTexts: async ({ texts, validateOnly }, { signal }) => {
-      const { globalView, rollouts } = parts()
+      const { rollouts } = parts()
       checkTexts(texts)
-      checkJobsVersion(globalView, 'a rollout')
       if (!validateOnly) await rollouts.texts.put(texts, signal)
       return { digests: texts.map(digestOf) }
     },

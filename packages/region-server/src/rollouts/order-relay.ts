@@ -44,7 +44,7 @@ export class OrderRelay {
     this.#options = options
   }
 
-  /** @throws MeridianError as the controller's stream does; another one if the controller is not reached, or is of 0.7.0 */
+  /** @throws MeridianError as the controller's stream does; another one if the controller is not reached */
   async *watch(
     controller: string,
     watcher: RelayedWatcher,

@@ -12,7 +12,6 @@ import {
 } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
 import type { BackupParts } from '../backup/handlers.ts'
-import { checkJobsVersion } from '../jobs/job-request.ts'
 import { badField } from '../request-fields.ts'
 import { givenUp } from './decide.ts'
 import { checkTexts } from './handlers.ts'
@@ -33,17 +32,11 @@ function restored(bytes: Uint8Array): SubjectRecord {
 
 /** Stores the texts in this region, from which the others copy them, and the records in G. May be repeated. */
 export async function restoreSubjects(
-  {
-    region,
-    globalStore,
-    globalView,
-    rollouts,
-  }: Pick<BackupParts, 'region' | 'globalStore' | 'globalView' | 'rollouts'>,
+  { region, globalStore, rollouts }: Pick<BackupParts, 'region' | 'globalStore' | 'rollouts'>,
   { incarnation, texts, records }: RestoreSubjectsRequest,
   signal: AbortSignal,
 ): Promise<void> {
   checkTexts(texts)
-  checkJobsVersion(globalView, 'a backup with schemas or parameters')
   if (records.length > RECORDS_MAX) throw badField('records', `at most ${RECORDS_MAX}`)
   const operations = records
     .map(restored)

@@ -135,7 +135,7 @@ async function* relayedOrders(
     }
   } catch (error) {
     if (isMeridianError(error, 'NODE_UNKNOWN') || isMeridianError(error, 'FORBIDDEN')) throw error
-    // If the controller is of 0.7.0, or this server cannot reach it, the node goes there itself. Otherwise it comes back here.
+    // If this server cannot reach the controller, the node goes there itself. Otherwise it comes back here.
     const isUnreached = !isHeard && !isMeridianError(error, 'NOT_CONTROLLER')
     throw notController(server, isUnreached ? controller : undefined)
   }

@@ -29,7 +29,7 @@ import type {
   SubjectRecord,
   Versions,
 } from '@meridian/topology'
-import { askedBy, checkJobsVersion } from '../jobs/job-request.ts'
+import { askedBy } from '../jobs/job-request.ts'
 import { badField, field } from '../request-fields.ts'
 import { nextVersion } from './decide.ts'
 import { ROLLOUT, stepTo } from './rollout-job.ts'
@@ -79,7 +79,6 @@ export async function startRollout(
   if (hints.length > HINTS_MAX || hints.flat().some((each) => each.length > HINT_CHARS_MAX))
     throw badField('hints', `at most ${HINTS_MAX}, each with at most ${HINT_CHARS_MAX} characters`)
   await ownership.catchUp(signal)
-  checkJobsVersion(view, 'a rollout')
   const history = await historyOf(parts, versions, subject, request, signal)
   const { number, digest, label } = history.at(-1) ?? NO_VERSION
   const wanted = { number, digest, label }

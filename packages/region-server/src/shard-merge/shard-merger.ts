@@ -3,14 +3,7 @@ import type { BoundsParts, GlobalView, OwnershipService } from '@meridian/global
 import { unlessAborted } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { ChannelPool } from '@meridian/rpc'
-import {
-  CUT_SHARDS_VERSION,
-  hasOpenMerge,
-  isMerging,
-  isMeridianError,
-  MeridianError,
-  operationId,
-} from '@meridian/topology'
+import { hasOpenMerge, isMerging, isMeridianError, MeridianError, operationId } from '@meridian/topology'
 import type {
   Key,
   KeyspaceName,
@@ -65,17 +58,12 @@ export class ShardMerger {
    * Merges the two shards that meet at `key`, and changes nothing if no shard starts there. Any server of the owner
    * region may call it at any time, also again after an error.
    *
-   * @throws MeridianError of `planMerge`, VERSION_MISMATCH, REQUEST_TOO_LARGE for a large shard; RANGE_BUSY, NOT_SERVING,
+   * @throws MeridianError of `planMerge`, REQUEST_TOO_LARGE for a large shard; RANGE_BUSY, NOT_SERVING,
    * GENERATION_MISMATCH, UNAVAILABLE and OUTCOME_UNKNOWN, after which a later call may succeed
    */
   async mergeAt(keyspace: KeyspaceName, key: Key, signal: AbortSignal, { dryRun = false } = {}): Promise<MergeOutcome> {
     const { globalView, ownership, bounds, log } = this.#options
     await ownership.catchUp(signal)
-    if (globalView.clusterVersion < CUT_SHARDS_VERSION)
-      throw new MeridianError(
-        'VERSION_MISMATCH',
-        'shards can be merged once every process runs this release and the upgrade is finalized: meridian upgrade status',
-      )
     const holder = globalView.ranges.find(keyspace, key)
     if (holder !== undefined && bounds.canRelabel(holder))
       return this.#soon(signal, () => this.#relabel(keyspace, key, dryRun, signal))

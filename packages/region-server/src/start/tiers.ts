@@ -25,6 +25,7 @@ import { openClockKeeper } from '../clock/open-clock-keeper.ts'
 import { stampOrLast } from '../clock/stamp-or-last.ts'
 import { gatedStore } from '../faults/gated-ports.ts'
 import { TierStream } from '../map/tier-stream.ts'
+import { raiseOldCluster } from '../migrate/raise-old-cluster.ts'
 import { GlobalStore } from '../payloads/global-store.ts'
 import type { RegionServerPorts } from '../ports.ts'
 import type { RegionServerOptions } from '../region-server.ts'
@@ -115,10 +116,12 @@ export async function openTiers(
   waitFor(`the global tier at ${globalAt} and the regional tier at ${regionalAt}`)
   const globalIncarnation = await openGlobalTier(opening, signal)
   const told = settingsIn(config)
-  const world = await answered(() => openSettings(globalStore, { ...told, clusterVersion: release.format }, signal))
+  const found = await answered(() => openSettings(globalStore, { ...told, clusterVersion: release.format }, signal))
+  // A server whose file is wrong must not end the way back to the old release.
+  if (found !== undefined) checkSettings(config, found, log)
+  const world = found && (await raiseOldCluster(opening, found, signal))
   // Check this before reading records that this release may not understand.
-  checkRelease(release, world?.clusterVersion ?? FIRST_CLUSTER_VERSION)
-  if (world !== undefined) checkSettings(config, world, log)
+  if (world !== undefined) checkRelease(release, world.clusterVersion ?? FIRST_CLUSTER_VERSION)
   const begunWith: SharedSettings = world ?? told
   // Until here, the clocks used the value from the file.
   hlc.changeMaxOffset(begunWith.maxClockOffsetMs)

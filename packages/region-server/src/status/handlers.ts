@@ -65,7 +65,7 @@ export function statusHandlers(
           remainingMs: Math.floor(server.agent.remainingMs()),
         },
         controller: server.controller.controllerAddress ?? '',
-        // The same leadership. Version 0.2.0 elects them separately and asks for both.
+        // The controller also publishes the map.
         publisher: server.controller.controllerAddress ?? '',
         positions: server.reports().map(toWireReport),
         rangesOwned: owned.length,

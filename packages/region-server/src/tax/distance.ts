@@ -80,7 +80,6 @@ export function openDistance(
       tax: meter.tax,
       placer,
       askPlacer: async (signal) => {
-        // If it runs version 0.2.0, it asks the placer that such servers elect.
         const elected = await observeLeader(globalStore, AUTHORITY_ROLE, { signal })
         if (elected === undefined || elected.value === address) {
           throw new MeridianError('UNAVAILABLE', 'no server places the leader of the global tier yet; try again')

@@ -1,30 +1,19 @@
-import {
-  asApplied,
-  ERASED_PREFIX,
-  ERASURE_SECRET_KEY,
-  erasureCodec,
-  ERASURES_PER_CALL,
-  untilView,
-} from '@meridian/global'
-import type { GlobalView } from '@meridian/global'
-import type { Clock, DutyReport } from '@meridian/loop'
+import { ERASURE_SECRET_KEY, erasureCodec } from '@meridian/global'
 import type { Guard, Operation, Store, StoreRecord } from '@meridian/store'
-import { isMeridianError, MeridianError, PAYLOADS_VERSION, revision, SETTINGS_KEY } from '@meridian/topology'
+import { MeridianError, revision } from '@meridian/topology'
 import { ErasureSeal, isSealed, newErasureSecret, plainKey } from './erasure-seal.ts'
 import type { Stored, TenantName } from './erasure-seal.ts'
 
 /** Earlier releases stored the last restore of a tenant here, only for the sake of its audit record. */
 export const TENANT_RESTORE_PREFIX = '/tenant-restore/'
-const AGAIN_AFTER_MS = 5000
 
 export interface ErasureParts {
   readonly globalStore: Store
-  readonly globalView: Pick<GlobalView, 'clusterVersion' | 'record' | 'subscribe'>
 }
 
 type ErasureRecord = ReturnType<typeof erasureCodec.decode>
 
-const unchanged = (key: string, record: StoreRecord | undefined): Guard => ({
+export const unchanged = (key: string, record: StoreRecord | undefined): Guard => ({
   kind: 'mod-revision',
   key,
   equals: record?.modRevision ?? revision(0n),
@@ -38,7 +27,7 @@ async function storedSeal(store: Pick<Store, 'get'>, signal: AbortSignal): Promi
 }
 
 /** The first erasure makes the secret. */
-async function madeSeal(store: Store, signal: AbortSignal): Promise<ErasureSeal> {
+export async function madeSeal(store: Store, signal: AbortSignal): Promise<ErasureSeal> {
   for (;;) {
     const seal = await storedSeal(store, signal)
     if (seal !== undefined) return seal
@@ -101,15 +90,13 @@ async function readErasure(
  * @throws MeridianError RANGE_BUSY
  */
 export async function changeErasures<Name extends TenantName>(
-  { globalStore, globalView }: ErasureParts,
+  { globalStore }: ErasureParts,
   names: readonly Name[],
   decide: (name: Name, erasedMs: number) => ErasureRecord | undefined,
   signal: AbortSignal,
 ): Promise<ErasureRecord[]> {
   if (names.length === 0) return []
-  // No plain record may follow the commit that raises the cluster version: `sealOldErasures` would not see it.
-  const versionGuards = globalView.clusterVersion < PAYLOADS_VERSION ? [asApplied(globalView, SETTINGS_KEY)] : []
-  const seal = versionGuards.length > 0 ? undefined : await madeSeal(globalStore, signal)
+  const seal = await madeSeal(globalStore, signal)
   const decided = await Promise.all(
     names.map(async (name) => {
       const { erasedMs, guards } = await readErasure(globalStore, name, () => Promise.resolve(seal), signal)
@@ -121,46 +108,15 @@ export async function changeErasures<Name extends TenantName>(
   if (changes.length === 0) return []
   const plain = changes.map(({ record }) => ({ key: plainKey(record), value: erasureCodec.encode(record) }))
   const txn = {
-    guards: [...versionGuards, ...changes.flatMap(({ guards }) => guards)],
-    operations: plain.flatMap((each) => (seal === undefined ? put(each) : sealing(seal, each))),
+    guards: changes.flatMap(({ guards }) => guards),
+    operations: plain.flatMap((each) => sealing(seal, each)),
     audited: plain.map(put),
   }
   if ((await globalStore.txn(txn, signal)).committed) return changes.map(({ record }) => record)
-  throw new MeridianError('RANGE_BUSY', 'another command erases the same tenant, or a setting has changed. Try again')
+  throw new MeridianError('RANGE_BUSY', 'another command erases the same tenant. Try again')
 }
 
-const sealing = (seal: ErasureSeal, { key, value }: Stored): Operation[] => [
+export const sealing = (seal: ErasureSeal, { key, value }: Stored): Operation[] => [
   { kind: 'delete', key },
   put(seal.seal(value)),
 ]
-
-/** For the leader of the global tier: removes the names of tenants that earlier releases, or a recovery from a backup, have left. */
-export async function sealOldErasures(
-  { globalStore: store, globalView, clock }: ErasureParts & { readonly clock: Clock },
-  signal: AbortSignal,
-  report: DutyReport,
-): Promise<void> {
-  const old = async (prefix: string): Promise<StoreRecord[]> =>
-    (await store.list(prefix, { signal })).records.filter(({ key }) => !isSealed(key))
-  await untilView(globalView, () => globalView.clusterVersion >= PAYLOADS_VERSION, signal)
-  while (!signal.aborted) {
-    try {
-      const [restores, erasures] = await Promise.all([old(TENANT_RESTORE_PREFIX), old(ERASED_PREFIX)])
-      if (restores.length + erasures.length === 0) return
-      for (const { key } of restores)
-        await store.txn({ guards: [], operations: [{ kind: 'delete', key }], audited: [] }, signal)
-      if (erasures.length === 0) continue
-      const seal = await madeSeal(store, signal)
-      for (let at = 0; at < erasures.length; at += ERASURES_PER_CALL) {
-        const some = erasures.slice(at, at + ERASURES_PER_CALL)
-        const guards = some.map((record) => unchanged(record.key, record))
-        await store.txn({ guards, operations: some.flatMap((record) => sealing(seal, record)), audited: [] }, signal)
-      }
-    } catch (error) {
-      if (signal.aborted || !isMeridianError(error)) throw error
-      // A global tier that does not answer has its own alert.
-      if (error.code !== 'UNAVAILABLE') report.failed(error)
-      await clock.sleep(AGAIN_AFTER_MS, signal)
-    }
-  }
-}

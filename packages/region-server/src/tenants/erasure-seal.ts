@@ -19,7 +19,7 @@ export const newErasureSecret = (): Uint8Array =>
 
 export const erasuresPrefix = (keyspace: string): string => `${ERASED_PREFIX}${keyspaceName(keyspace)}/`
 
-/** The key of an erasure below cluster version 7, in backups and in the audit log. */
+/** The key of an erasure in backups and in the audit log, and until `sealOldErasures` has replaced it. */
 export const plainKey = ({ keyspace, tenant }: TenantName): string =>
   erasuresPrefix(keyspace) + Buffer.from(tenant).toString('hex')
 

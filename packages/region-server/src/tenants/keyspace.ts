@@ -22,7 +22,7 @@ export function tenantKeyspace(
     throw new MeridianError('UNAVAILABLE', `this server has not heard of a node of pool ${first.pool} yet`)
   throw new MeridianError(
     'INVALID_ARGUMENT',
-    `${keyspace} has no tenants: they need PostgreSQL, with agents of 0.5.0 or later. For its ranges, see: meridian range --help`,
+    `${keyspace} has no tenants: they need PostgreSQL. For its ranges, see: meridian range --help`,
     { details: { field: 'keyspace' } },
   )
 }

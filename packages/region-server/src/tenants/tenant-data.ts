@@ -7,7 +7,6 @@ import {
   homeTenant,
   invalidField,
   keyOfTenant,
-  PAYLOADS_VERSION,
   tenantAtOrAbove,
 } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
@@ -72,8 +71,7 @@ export function tenantDataHandlers(parts: () => ServerParts): HandlersOf<typeof 
     listErasures: async ({ keyspace, pageToken, endedOnly = false }, { signal }) => {
       const { globalStore, globalView } = parts()
       // The first erasure makes the secret. Without one, a database can start while the global tier is out of reach.
-      const isNone =
-        globalView.clusterVersion >= PAYLOADS_VERSION && globalView.mirror.get(ERASURE_SECRET_KEY) === undefined
+      const isNone = globalView.mirror.get(ERASURE_SECRET_KEY) === undefined
       if (endedOnly && isNone) return { erasures: [], nextPageToken: '', unreadable: 0 }
       const { records } = await globalStore.list(erasuresPrefix(keyspace), { signal })
       const opened = await openedErasures(globalStore, records, signal)

@@ -32,10 +32,3 @@ it.each([
 ])('refuses a first record with %s as %j', (from, to, words) => {
   expect(clusterComplaints(cluster, undefined, parseRecorded(TEXT.replace(from, to))).join('\n')).toContain(words)
 })
-
-it('refuses a site while a server runs a release that cannot read it', () => {
-  const grown = parseRecorded(withRegion(TEXT, { id: 'b', site: 'a', host: { address: '10.0.0.2' }, database }))
-  const running = (version: string) => ({ ...cluster, regions: [{ ...cluster.regions[0], releases: [{ version }] }] })
-  expect(clusterComplaints(running('0.6.0'), topology, grown).join()).toContain('first upgrade')
-  expect(clusterComplaints(running('0.7.0'), topology, grown)).toEqual([])
-})

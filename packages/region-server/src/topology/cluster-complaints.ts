@@ -1,18 +1,14 @@
 import { agentName, plannedMembers, serverAddresses, settingDifferences, settingsIn } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
 import type { StoreMember } from '@meridian/store'
-import { isOlderVersion } from '@meridian/topology'
 import type { NodeRecord, RegionRecord, SettingsRecord } from '@meridian/topology'
-
-/** Older releases refuse a topology with sites, and would take the loss of a site for a partition. */
-const SITES_SINCE = '0.7.0'
 
 /** What a server knows of its cluster. */
 export interface RunningCluster {
   /** Undefined without TLS. */
   readonly name: string | undefined
   readonly hasTls: boolean
-  readonly regions: readonly Pick<RegionRecord, 'region' | 'servers' | 'releases'>[]
+  readonly regions: readonly Pick<RegionRecord, 'region' | 'servers'>[]
   readonly voters: readonly Pick<StoreMember, 'name' | 'peerUrls' | 'learner'>[]
   readonly nodes: readonly Pick<NodeRecord, 'nodeId' | 'pool' | 'duty'>[]
   readonly settings: SettingsRecord | undefined
@@ -63,15 +59,7 @@ export function clusterComplaints(cluster: RunningCluster, before: Topology | un
     ...voters,
     ...databases,
     ...settings,
-    ...siteComplaints(cluster, after),
   ]
-}
-
-function siteComplaints({ regions }: RunningCluster, after: Topology): string[] {
-  if (after.regions.every(({ site }) => site === undefined)) return []
-  return regions
-    .filter(({ releases = [] }) => releases.some(({ version }) => isOlderVersion(version, SITES_SINCE)))
-    .map(({ region }) => `${region} cannot read the key "site": first upgrade all machines to ${SITES_SINCE} or later`)
 }
 
 const agentsOf = ({ regions }: Topology): ReadonlySet<string> =>

@@ -2,10 +2,10 @@ import { changeComplaints, parseRecorded, withoutRegion } from '@meridian/deploy
 import type { Topology } from '@meridian/deploy'
 import type { RegionServiceDefinition, TopologyServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { invalidField, isMeridianError, MeridianError, regionId, TOPOLOGY_KEY } from '@meridian/topology'
+import { invalidField, isMeridianError, regionId, TOPOLOGY_KEY } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { clusterComplaints } from './cluster-complaints.ts'
-import { readRecorded, staleTopology, TOPOLOGY_VERSION, writeRecorded } from './topology-record.ts'
+import { readRecorded, staleTopology, writeRecorded } from './topology-record.ts'
 
 type Parts = Pick<ServerParts, 'globalStore' | 'globalView' | 'ownership' | 'nodesOf' | 'removal' | 'region'>
 
@@ -23,13 +23,6 @@ export function topologyHandlers(parts: () => Parts, hasTls: boolean): HandlersO
       const { globalStore, globalView, ownership, nodesOf } = parts()
       const after = parsed(text)
       await ownership.catchUp(signal)
-      if (globalView.clusterVersion < TOPOLOGY_VERSION) {
-        const advice = 'upgrade all processes, and run "meridian upgrade finalize"'
-        throw new MeridianError(
-          'VERSION_MISMATCH',
-          `a topology record needs cluster version ${TOPOLOGY_VERSION}: ${advice}`,
-        )
-      }
       const [recorded, voters] = await Promise.all([readRecorded(globalStore, signal), globalStore.members(signal)])
       if (recorded.revision !== expectedRevision) throw staleTopology()
       const before = recorded.revision === 0n ? undefined : parseRecorded(recorded.text)

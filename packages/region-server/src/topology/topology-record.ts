@@ -2,9 +2,6 @@ import type { Store } from '@meridian/store'
 import { list, MeridianError, RecordCodec, text, TOPOLOGY_KEY } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
 
-/** The cluster version from which on there is a record. Older releases cannot read the topologies that grow from it. */
-export const TOPOLOGY_VERSION = 6
-
 /** A list, so that the audit log shows the lines that have changed. */
 const codec = new RecordCodec<{ readonly lines: readonly string[] }>('topology', { lines: list(text()) })
 

@@ -4,7 +4,7 @@ import type { GlobalView } from '@meridian/global'
 import type { WebhookServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Operation, Store } from '@meridian/store'
-import { MeridianError, operationId, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX, WEBHOOKS_VERSION } from '@meridian/topology'
+import { MeridianError, operationId, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX } from '@meridian/topology'
 import { checkedTypes } from '../events/event-types.ts'
 import { toWireEvent } from '../events/wire-event.ts'
 import { awaitPresentValues, checkNoneMissing } from '../payloads/payloads.ts'
@@ -30,7 +30,6 @@ export interface WebhookParts extends WebhookSights, Omit<SendMeans, 'post'> {
   readonly globalStore: Store
   readonly globalView: Pick<GlobalView, 'record' | 'mirror' | 'payloads' | 'subscribe'>
   readonly ownership: { catchUp(signal: AbortSignal): Promise<unknown> }
-  readonly clusterVersion: () => number
   readonly postWebhook: PostWebhook | undefined
 }
 
@@ -175,12 +174,7 @@ async function change(
   throw new MeridianError('RANGE_BUSY', `others are changing the webhook ${name} at the same time; try again`)
 }
 
-function checkRoom({ clusterVersion, webhookNames }: WebhookParts): void {
-  if (clusterVersion() < WEBHOOKS_VERSION)
-    throw new MeridianError(
-      'VERSION_MISMATCH',
-      `webhooks need cluster version ${WEBHOOKS_VERSION}: older servers would not call them. See: meridian upgrade status`,
-    )
+function checkRoom({ webhookNames }: WebhookParts): void {
   if (webhookNames.all.length >= WEBHOOKS_MAX)
     throw badField('name', `a cluster has at most ${WEBHOOKS_MAX} webhooks; remove one first`)
 }

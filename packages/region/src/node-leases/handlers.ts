@@ -12,7 +12,6 @@ import {
   nodeRelease,
   parseShardId,
   poolName,
-  POOLS_VERSION,
   reportedRelease,
   zoneId,
 } from '@meridian/topology'
@@ -60,12 +59,10 @@ export function nodeHandlers(
         abilities: pool.abilities,
         ...(pool.peers && { peers: pool.peers.nodeIds.map(nodeId) }),
       }
+      const offer = { ...member, ...(clientAddress !== undefined && { clientAddress }) }
       try {
-        const oldestFormat = Math.max(request.oldestFormat, pool === undefined ? 0 : POOLS_VERSION)
-        checkRelease(
-          { ...nodeRelease({ ...release, ...member, capacity: request.capacity }), oldestFormat },
-          clusterVersion(),
-        )
+        const declared = { ...release, ...offer, capacity: request.capacity }
+        checkRelease({ ...nodeRelease(declared), oldestFormat: request.oldestFormat }, clusterVersion())
       } catch (error) {
         await registry.noteWrongVersion(nodeId(request.nodeId), call.signal)
         throw error
@@ -77,10 +74,7 @@ export function nodeHandlers(
           labels: Object.fromEntries(request.labels.map(({ name, value }) => [name, value])),
         }),
         address: request.address,
-        offer: {
-          ...member,
-          ...(clientAddress !== undefined && { clientAddress }),
-        },
+        offer,
         capacity: request.capacity,
         previousEpoch: nodeEpoch(request.previousEpoch),
         attempt: request.attempt,

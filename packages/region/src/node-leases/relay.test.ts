@@ -62,14 +62,11 @@ describe('a server that is not the controller (R26)', () => {
     expect(await answer).toMatchObject({ leaseMs: NODE_LEASE_MS })
   })
 
-  it.each([
-    ['VERSION_MISMATCH', 50],
-    ['UNAVAILABLE', 1400],
-  ] as const)('sends its nodes elsewhere after %s, within %d ms', async (code, ms) => {
+  it('sends its nodes elsewhere when it reaches no controller', async () => {
     await using world = await region()
-    world.wire.error = new MeridianError(code, 'of the controller')
+    world.wire.error = new MeridianError('UNAVAILABLE', 'of the controller')
     const answer = world.renew('a')
-    await world.rig.pass(ms)
+    await world.rig.pass(1400)
     expect(await answer).toMatchObject({ code: 'NOT_CONTROLLER' })
   })
 

@@ -103,12 +103,8 @@ export class Relay {
     try {
       if (controller.isController) ({ answers } = await relayed(controller, request, signal))
       else if (address !== undefined) ({ answers } = await send(address, request, ANSWER_MS_MAX, signal))
-    } catch (error) {
-      // A node ends at this error. With the other one, it looks for the controller itself.
-      if (isMeridianError(error, 'VERSION_MISMATCH')) {
-        for (const { reject } of batch) reject(unreached(`The controller ${address} takes renewals only from nodes.`))
-        return
-      }
+    } catch {
+      // The renewals without an answer are queued again.
     }
     for (const [at, waiting] of batch.entries()) {
       const answer = answers[at]

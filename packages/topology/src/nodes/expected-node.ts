@@ -9,9 +9,6 @@ import type { NodeRecord } from './node-record.ts'
  */
 export type ExpectedNode = Pick<NodeRecord, 'nodeId' | 'zone' | 'address'>
 
-/** The cluster version from which on nodes can be expected. Older servers would not publish the record. */
-export const EXPECTED_NODES_VERSION = 4
-
 export const expectedNodeCodec = new RecordCodec<ExpectedNode>(
   'expected node',
   { nodeId: text(nodeId), zone: text(zoneId), address: text() },

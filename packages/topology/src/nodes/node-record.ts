@@ -76,7 +76,10 @@ export function nodeRefusal({ diskLost, refused, duty }: NodeRecord): string | u
 export const refusalText = (refusal: string): string => REFUSAL_TEXTS[refusal] ?? `it is refused: ${refusal}`
 
 /** True for the agent of a PostgreSQL database. It is its pool's only node in the region, so no other can replace it. */
-export const isDatabaseAgent = ({ clientAddress, abilities = [] }: NodeRecord): boolean =>
+export const isDatabaseAgent = ({
+  clientAddress,
+  abilities = [],
+}: Pick<NodeRecord, 'clientAddress' | 'abilities'>): boolean =>
   clientAddress !== undefined && abilities.includes('relabel')
 
 /** True if the node may get replicas, and is preferred as a leader. */
@@ -90,7 +93,7 @@ export interface RegionRecord {
   readonly displayName: string
   /** `host:port` of each region server's API. */
   readonly servers: readonly string[]
-  /** Releases that these servers run. A server of 0.1.0 is missing here, because it does not write its release. */
+  /** Releases that these servers run. A server that has not started yet is missing here. */
   readonly releases?: readonly ServerRelease[]
   /** Regions with the same site can be lost together. Default: the name of the region. */
   readonly site?: string | undefined

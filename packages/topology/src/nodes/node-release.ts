@@ -1,26 +1,21 @@
-import { PAYLOADS_VERSION, POOLS_VERSION, reportedRelease } from '../release.ts'
+import { reportedRelease, SAFE_DEFAULTS_VERSION } from '../release.ts'
 import type { ReportedRelease } from '../release.ts'
+import { isDatabaseAgent, NODE_CAPACITY_MAX } from './node-record.ts'
 import type { NodeRecord } from './node-record.ts'
 
-type Declared = Pick<NodeRecord, 'version' | 'format' | 'capacity' | 'abilities' | 'pool'>
+type Declared = Pick<NodeRecord, 'version' | 'format' | 'capacity' | 'abilities' | 'pool' | 'clientAddress'>
+
+/** The format that last changed the contract of data planes. */
+export const DATA_PLANE_FORMAT = 4
 
 /**
- * The release of a node, with the highest cluster version at which it may run as `format`. Formats 5 to 7 change nothing in the
- * contract of data planes. So a node of a pool that declares format 4 or later fits them too, unless it is an old PostgreSQL agent.
+ * The release of a node, with the highest cluster version at which it may run as `format`. A data plane of somebody else fits
+ * every format that has left its contract alone. Our own nodes and PostgreSQL agents fit only the format that they declare.
  */
 export function nodeRelease(node: Declared): ReportedRelease {
   const release = reportedRelease(node)
-  const isUnaffected = node.pool !== undefined && release.format >= POOLS_VERSION && !isOldPostgresAgent(node)
-  return isUnaffected ? { ...release, format: Math.max(release.format, PAYLOADS_VERSION) } : release
-}
-
-/** The abilities with which the agent of each release registers. */
-const OLD_AGENTS = new Map([
-  ['0.4.0', /^split,lag(,integer-keys)?$/],
-  ['0.5.0', /^split,relabel,lag(,integer-keys|,uuid-keys)?$/],
-])
-
-/** An agent does not tell what it is, but it always registers with these values. */
-function isOldPostgresAgent({ version = '', capacity, abilities = [] }: Declared): boolean {
-  return capacity === 1000 && OLD_AGENTS.get(version)?.test(abilities.join()) === true
+  // An agent does not tell what it is, but it always registers with these values.
+  const isOwn = node.pool === undefined || (isDatabaseAgent(node) && node.capacity === NODE_CAPACITY_MAX)
+  if (isOwn || release.format < DATA_PLANE_FORMAT) return release
+  return { ...release, format: Math.max(release.format, SAFE_DEFAULTS_VERSION) }
 }

@@ -107,7 +107,7 @@ const LACKS = {
   split: 'cannot cut a shard in two. Open a range with the shards that it needs',
   merge: 'cannot merge shards. Ranges with the same owner can be merged and keep their shards: meridian range merge',
   lag: 'do not tell how far a standby is behind in time. To decide each takeover yourself: meridian range policy --failover manual',
-  relabel: 'cannot place single tenants. Agents of PostgreSQL can from 0.5.0 on; otherwise: meridian shard split',
+  relabel: 'cannot place single tenants. Agents of PostgreSQL can; otherwise: meridian shard split',
 } satisfies Partial<Record<Ability, string>>
 
 /** The refusal of a command that needs an ability. */

@@ -143,7 +143,7 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
    */
   readonly losslessFrom?: Generation
   readonly losslessTo?: Generation
-  /** The regions that have stored the range's data before. Servers before 0.4.0 add nothing to this list. */
+  /** The regions that have stored the range's data before. It lacks those that only stored it before 0.4.0. */
   readonly formerRegions?: readonly FormerRegion[]
   /** When this record was decided, by the hybrid logical clock. It rises with the revision of the global tier. */
   readonly stamp: Timestamp

@@ -74,11 +74,6 @@ export class RangeMap {
     return (this.#all ??= NONE.concat(...this.keyspaces().map((each) => this.list(each))))
   }
 
-  /** @deprecated It looks at every range. Use `get`. */
-  byId(id: RangeDescriptor['rangeId']): RangeDescriptor | undefined {
-    return this.list().find(({ rangeId }) => rangeId === id)
-  }
-
   keyspaces(): readonly KeyspaceName[] {
     return [...this.#keyspaces.keys()].toSorted()
   }

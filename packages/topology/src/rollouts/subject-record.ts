@@ -13,9 +13,6 @@ export const subjectKey = (subject: string): string => SUBJECT_PREFIX + subject
 export const TEXT_PREFIX = '/text/'
 export const TEXT_INDEX_PREFIX = '/text-index/'
 
-/** The cluster version from which on rollouts exist. Older servers would give ranges to nodes without their schema. */
-export const ROLLOUTS_VERSION = 4
-
 export const SUBJECT_KINDS: readonly string[] = ['schema', 'parameters']
 
 /** `KIND/NAME`. @throws MeridianError INVALID_ARGUMENT */

@@ -53,7 +53,7 @@ export class WantedTenants {
 
   /** @param entries of the ranges: a tenant without a residency gets that of its entry @returns its key */
   add(entry: TenantEntry, entries: readonly (Pick<TenantEntry, 'residency'> & { start: Key })[]): Key {
-    const type = this.#type ?? refuse('tenants need PostgreSQL, with agents of 0.5.0 or later')
+    const type = this.#type ?? refuse('tenants need PostgreSQL')
     const [key, span] = [keyOfTenant(type, entry.tenant), spanOfTenant(type, entry.tenant)]
     if (this.#byStart.has(span.start)) refuse(`${formatTenant(entry.tenant)} is named twice`)
     const { owner, standbys = [], residency = entries[lastAtOrBelow(entries, key)]?.residency } = entry

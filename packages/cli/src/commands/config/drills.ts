@@ -1,5 +1,5 @@
 import { DrillServiceDefinition } from '@meridian/protocol'
-import { isMeridianError, MeridianError } from '@meridian/topology'
+import { MeridianError } from '@meridian/topology'
 import { connect } from '../../connection/connection.ts'
 import type { Connection } from '../../connection/connection.ts'
 import type { CommandContext } from '../../program/program.ts'
@@ -13,14 +13,8 @@ export const onOrOff = (allowed: boolean): string => (allowed ? 'on' : 'off')
 const service = (context: CommandContext, { client }: Connection) =>
   client.calls.of(DrillServiceDefinition, callOptions(context))
 
-/** A server of an older version allows none. */
 export async function drillsAllowed(context: CommandContext, connection: Connection): Promise<boolean> {
-  try {
-    return (await service(context, connection).getDrills({})).allowed
-  } catch (error) {
-    if (isMeridianError(error, 'VERSION_MISMATCH')) return false
-    throw error
-  }
+  return (await service(context, connection).getDrills({})).allowed
 }
 
 export async function setDrills(context: CommandContext, value: string, dryRun: boolean): Promise<void> {

@@ -27,7 +27,7 @@ export async function globalRowsNote(
       `the global rows of ${keyspace} (${named}) are in every region that has its tenants: ${regions}. Only the rule of the whole keyspace restricts them`,
     )
   } catch (error) {
-    // Another data plane, or an older server.
+    // Another data plane.
     if (isMeridianError(error)) return undefined
     throw error
   }

@@ -43,7 +43,6 @@ it.each<[string, Partial<RangeDescriptor>, Partial<LossReport> | undefined, RegE
   ['its range was only cut', CUT, {}, undefined],
   ['a backup was restored', RESTORED, {}, undefined],
   ['its keyspace is gone', TAKEN, { keyspace: 'gone', unchecked: true }, undefined],
-  ['its node runs an older version', TAKEN, undefined, /older version/],
 ])('a log of generation 4 owes a list or not: %s', (_, right, losses, debt) => {
   const ranges = RangeMap.empty.apply([LEFT, rangeSample(2, { start: M, end: EMPTY_KEY, ...right })])
   const position = {

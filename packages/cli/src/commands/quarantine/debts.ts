@@ -19,9 +19,7 @@ export function debtOf(position: ShardPosition, ranges: RangeMap): string | unde
   if (losses?.compared !== true) {
     const last = generation(lastToken?.generation ?? 0n)
     if (rangesOf(position, ranges).some((range) => mayLackWritesOf(range, last)))
-      return losses === undefined && position.role === 'none'
-        ? 'runs an older version, which compares its log only as a standby'
-        : 'has not compared its log with that of the new owner'
+      return 'has not compared its log with that of the new owner'
   }
   // After a restore, nobody may have the keys.
   if (losses?.unchecked === true && rangesOf(position, ranges).length > 0)

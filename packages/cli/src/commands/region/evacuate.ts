@@ -5,7 +5,7 @@ import type { EvacuationOrder, MeridianClient, PlanQuery } from '@meridian/clien
 import { pollUntil } from '@meridian/loop'
 import type { GetEvacuationResponse, Operation } from '@meridian/protocol'
 import { EXIT_CODES } from '@meridian/protocol'
-import { isMeridianError, MeridianError, operationId, regionId } from '@meridian/topology'
+import { MeridianError, operationId, regionId } from '@meridian/topology'
 import type { OperationId, RegionId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
 import { connect, connectAt } from '../../connection/connection.ts'
@@ -199,36 +199,19 @@ interface Begun extends AsyncDisposable {
   readonly isElsewhere: boolean
 }
 
-/**
- * Begins the evacuation at the first place whose servers know evacuations. Version 0.2.0 leaves them to the command
- * line, and during an upgrade both versions run.
- */
 async function begin(context: CommandContext, request: EvacuationOrder, mark = ''): Promise<Begun> {
   const { terminal, options } = context
-  // 0.2.0 finds the ranges of a return by ids of this form.
   const asked = operationId(`${request.verb}:${request.region}:${mark}${randomBytes(4).toString('hex')}`)
   terminal.note(`operation ${asked}`)
   const places = await reachablePlaces(context)
-  const preferred = placeFor(places, options, request.region)
-  const others = options.region === undefined ? places.filter((place) => place !== preferred) : []
-  for (const place of [preferred, ...others]) {
-    await using stack = new AsyncDisposableStack()
-    const connection = stack.use(await connectAt(context, place, { need: 'nothing' }))
-    const { operations } = connection.client
-    try {
-      const first = await persistently(context, () => operations.beginEvacuation(asked, request, callOptions(context)))
-      if (first.operation !== asked) terminal.note(`joined operation ${first.operation}, which was running already`)
-      const owned = stack.move()
-      const isElsewhere = place !== places[0]
-      return { connection, first, isElsewhere, [Symbol.asyncDispose]: () => owned.disposeAsync() }
-    } catch (error) {
-      if (!isMeridianError(error, 'VERSION_MISMATCH')) throw error
-    }
-  }
-  throw new MeridianError(
-    'VERSION_MISMATCH',
-    `the servers of ${[preferred, ...others].map(({ label }) => label).join(', ')} run an older version, which cannot do this: use the program of that version`,
-  )
+  const place = placeFor(places, options, request.region)
+  await using stack = new AsyncDisposableStack()
+  const connection = stack.use(await connectAt(context, place, { need: 'nothing' }))
+  const { operations } = connection.client
+  const first = await persistently(context, () => operations.beginEvacuation(asked, request, callOptions(context)))
+  if (first.operation !== asked) terminal.note(`joined operation ${first.operation}, which was running already`)
+  const owned = stack.move()
+  return { connection, first, isElsewhere: place !== places[0], [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
 /** Prints a line for each range that has moved, until the evacuation ends. */

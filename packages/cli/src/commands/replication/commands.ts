@@ -147,7 +147,6 @@ interface SetOptions {
   readonly standbys?: readonly RegionId[]
   readonly replacements?: readonly RegionId[]
   /** A hidden alias of `replacements`. */
-  readonly spares?: readonly RegionId[]
   readonly splitSize?: number
   readonly splitRequests?: number
   readonly mergeSize?: number
@@ -184,7 +183,6 @@ function addSet(group: Command): void {
         'regions that replace a standby region that is lost, the first choice first; "none" for no region',
       ).argParser(regionList),
     )
-    .addOption(new Option('--spares <region,...>').argParser(regionList).conflicts('replacements').hideHelp())
     .option('--split-size <size>', 'split larger shards, or "never"; initially 64MiB', sizeLimit)
     .option('--split-requests <n>', 'split shards with more requests per second, or "never"; initially 1000', rateLimit)
     .option('--merge-size <size>', 'merge quiet neighbours that are smaller together; initially "never"', sizeLimit)
@@ -196,7 +194,7 @@ function addSet(group: Command): void {
     .option('--dry-run', 'only show which ranges would change')
     .action(async (place: Place, { dryRun = false, ...options }: SetOptions, self: Command) => {
       const { replicas, spread, leaders, standbys, splitSize, splitRequests, mergeSize, followDemand } = options
-      const spares = options.replacements ?? options.spares
+      const spares = options.replacements
       if (Object.keys(options).length === 0)
         throw new MeridianError(
           'INVALID_ARGUMENT',

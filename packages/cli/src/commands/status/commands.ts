@@ -94,7 +94,7 @@ async function runningOperations(
   }
 }
 
-/** Undefined if no server answers. One of an older release does not know the call. */
+/** Undefined if no server answers. */
 function backupPlaces(asked: readonly AskedRegion[]): Promise<readonly BackupPlace[] | undefined> {
   const answers = asked.map((each) =>
     each.ask(({ calls }, from, call) => calls.of(JobServiceDefinition, call, from).listBackupPlaces({})),
@@ -122,7 +122,7 @@ async function answerOf(context: CommandContext, asked: AskedRegion): Promise<Re
     const [status, regions] = await asked.ask(({ control, operations }, from, call) =>
       Promise.all([
         control.status(from, call),
-        // An older server may answer its status but not this request; its status is still shown.
+        // A server may answer its status but not this request; its status is still shown.
         operations.regions(from, call).catch(() => []),
       ]),
     )

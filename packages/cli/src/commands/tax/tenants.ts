@@ -60,7 +60,7 @@ async function show(
   const service = () => connection.client.calls.of(TenantTaxServiceDefinition, callOptions(context))
   const [answer, crossings] = await Promise.all([
     persistently(context, () => service().listTenantTax(request)),
-    // The statements only add a hint, and a server of 0.7.0 cannot list them.
+    // The statements only add a hint, so their failure does not end the command.
     service()
       .listCrossings({ keyspace, sinceMs: since || HOUR_MS })
       .catch(() => undefined),

@@ -76,8 +76,6 @@ async function advise(
   const advice = await persistently(context, () =>
     connection.client.calls.of(AdviceServiceDefinition, callOptions(context)).adviseTenants(request),
   )
-  if (balance !== '' && advice.balance === undefined)
-    throw new MeridianError('VERSION_MISMATCH', 'the server runs an older release, which cannot balance. Upgrade it')
   // Also without moves, so that no earlier plan stays.
   if (out !== undefined)
     await replaceFile(out, planFile(advice.moves, balance === ''), PRIVATE_FILE).catch((cause: unknown) => {

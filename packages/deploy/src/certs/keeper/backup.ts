@@ -1,7 +1,7 @@
 /** Restores the first machine's `certs/` from a copy. The keys come from the copy, and all that changes from a living machine. */
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
-import { isMeridianError, MeridianError } from '@meridian/topology'
+import { MeridianError } from '@meridian/topology'
 import { hostPort } from '../../host.ts'
 import { keeperPorts, SLOTS_MAX } from '../../ports.ts'
 import { tcpOpen } from '../../probes.ts'
@@ -99,10 +99,7 @@ async function askForHandover(backup: MachineBackup, address: string, signal?: A
   const check = ({ publicKey }: X509Certificate): void => void (theirs = keyHash(publicKey))
   const callee = { address, credential: await machineCredential(machineKey, 'keeper'), check, signal }
   const request = { wants: 'handover', proofs: rootKeys.map((key) => proofFor(keyHash(machineKey), key)) }
-  const handover = await ask(callee, request, handoverSchema).catch((error: unknown) => {
-    if (!isMeridianError(error, 'INVALID_ARGUMENT')) throw error
-    throw new MeridianError('VERSION_MISMATCH', `the machine at ${address} runs an older release. Upgrade it first`)
-  })
+  const handover = await ask(callee, request, handoverSchema)
   const { roots, authority, proof } = handover
   const signer = new X509Certificate(authority)
   const isOurRoot = rootKeys.some((key) => isKeyOf(roots.current, key))

@@ -60,10 +60,7 @@ export async function planPromotion(
   const proof = proofFor(keyHash(await machineKey(dir)), key)
   const ask = (dryRun: boolean): Promise<Trust> =>
     askMachine({ dir, topology, signal }, first, { wants: 'promotion', proof, dryRun }, trustSchema)
-  await ask(true).catch((error: unknown) => {
-    if (!isMeridianError(error, 'INVALID_ARGUMENT')) throw error
-    throw new MeridianError('VERSION_MISMATCH', `${first.name} runs an older release. Upgrade it first`)
-  })
+  await ask(true)
   const carryOut = async (): Promise<void> => {
     const keyFile = join(dir, `${ROOTS.current}.key`)
     const files: FileText[] = [[keyFile, key]]

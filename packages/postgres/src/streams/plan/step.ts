@@ -98,12 +98,11 @@ export const STREAM_CREATION_GRACE_MS = 30_000
 export interface Recorded {
   /**
    * - `unknown`: the agent has not read the record yet.
-   * - `not-kept`: the cluster's version has no such records.
    * - `none`: there is no record for this database.
    * - `alone`: commits may be acknowledged without the standby.
    * - `in-step`: commits wait for the standby, so it may take over automatically.
    */
-  readonly state: 'unknown' | 'not-kept' | 'none' | 'alone' | 'in-step'
+  readonly state: 'unknown' | 'none' | 'alone' | 'in-step'
   readonly standby?: NodeId | undefined
   /**
    * Whether this run of the agent has written the record. If so, no delayed request of an earlier run can still change

@@ -56,7 +56,7 @@ export function planSynchronous(facts: Facts): Step[] {
   const steps = closes.map((fenceRow): Step => ({ kind: 'close-fence', on: fenceRow, shard: fenceRow.shard }))
   if (recorded?.state === 'unknown') return [...steps, { kind: 'read-record', on }]
   const change = nextSetting(facts)
-  if (recorded !== undefined && recorded.state !== 'not-kept') steps.push(...inOrder(facts, recorded, change))
+  if (recorded !== undefined) steps.push(...inOrder(facts, recorded, change))
   else if (change !== undefined) steps.push(change)
   if (recorded !== undefined && synchronousStandby !== undefined)
     steps.push({ kind: 'read-record', on, afterMs: READ_AGAIN_MS })

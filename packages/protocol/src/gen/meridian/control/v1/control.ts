@@ -23,18 +23,15 @@ export interface CreateKeyspaceRequest {
   keyspace: string;
   owner: string;
   standbys: string[];
-  /**
-   * Absent: the owner's node pool that is named like the keyspace, or else the default pool.
-   * Servers of 0.3.0 ignore it: send it only from cluster version 4 on.
-   */
+  /** Absent: the owner's node pool that is named like the keyspace, or else the default pool. */
   pool?:
     | string
     | undefined;
-  /** The residency rule of the keyspace. Absent: none. Servers of 0.3.0 ignore it too. */
+  /** The residency rule of the keyspace. Absent: none. */
   residency?:
     | AllowedRegions
     | undefined;
-  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  /** Only checks. */
   validateOnly?:
     | boolean
     | undefined;
@@ -96,7 +93,7 @@ export interface SetReplicationRequest {
   spread:
     | SpreadLabels
     | undefined;
-  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  /** Only checks. */
   validateOnly?: boolean | undefined;
 }
 
@@ -126,7 +123,7 @@ export interface SplitRangeRequest {
   keyspace: string;
   at: Buffer[];
   expected: ExpectedGeneration[];
-  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  /** Only checks. */
   validateOnly?: boolean | undefined;
 }
 
@@ -175,7 +172,7 @@ export interface MergeRangesRequest {
   /** The bound that disappears. */
   at: Buffer;
   expected: ExpectedGeneration[];
-  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  /** Only checks. */
   validateOnly?: boolean | undefined;
 }
 
@@ -195,7 +192,7 @@ export interface AssignRangesRequest {
   keyspace: string;
   assignments: Assignment[];
   expected: ExpectedGeneration[];
-  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  /** Only checks. */
   validateOnly?: boolean | undefined;
 }
 

@@ -132,30 +132,7 @@ export const MoratoriumServiceDefinition = {
      * Promises that the asked region takes no range of the asking one. Written into the asked region's own store before it
      * is answered, so every server there keeps it. Refused with UNAVAILABLE where the global tier answers, where the region
      * is taking already, and where no promises are kept. A lost answer binds all the same.
-     * buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
      */
-    standStill: {
-      name: "StandStill",
-      requestType: StandStillRequest as typeof StandStillRequest,
-      requestStream: false,
-      responseType: StandStillResponse as typeof StandStillResponse,
-      responseStream: false,
-      options: {},
-    },
-  },
-} as const;
-
-/**
- * The name that MoratoriumService had in 0.1.0. Servers answer both.
- *
- * @deprecated
- */
-export type StandstillServiceDefinition = typeof StandstillServiceDefinition;
-export const StandstillServiceDefinition = {
-  name: "StandstillService",
-  fullName: "meridian.control.v1.StandstillService",
-  methods: {
-    /** buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE */
     standStill: {
       name: "StandStill",
       requestType: StandStillRequest as typeof StandStillRequest,

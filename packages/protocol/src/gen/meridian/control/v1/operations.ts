@@ -141,6 +141,8 @@ export interface DrainRegionResponse {
 
 export interface UndrainRegionRequest {
   region: string;
+  /** With it, a late repetition does not end a newer drain, or lift a newer bar. */
+  operation: string;
 }
 
 export interface UndrainRegionResponse {
@@ -457,7 +459,7 @@ export interface SetRangePolicyRequest {
   maxLagMs?:
     | number
     | undefined;
-  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  /** Only checks. */
   validateOnly?:
     | boolean
     | undefined;
@@ -1745,13 +1747,16 @@ export const DrainRegionResponse: MessageFns<DrainRegionResponse> = {
 };
 
 function createBaseUndrainRegionRequest(): UndrainRegionRequest {
-  return { region: "" };
+  return { region: "", operation: "" };
 }
 
 export const UndrainRegionRequest: MessageFns<UndrainRegionRequest> = {
   encode(message: UndrainRegionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.region !== "") {
       writer.uint32(10).string(message.region);
+    }
+    if (message.operation !== "") {
+      writer.uint32(18).string(message.operation);
     }
     return writer;
   },
@@ -1775,6 +1780,14 @@ export const UndrainRegionRequest: MessageFns<UndrainRegionRequest> = {
             }
 
             message.region = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.operation = reader.string();
             continue;
           }
         }
@@ -6305,10 +6318,7 @@ export const RegionServiceDefinition = {
   name: "RegionService",
   fullName: "meridian.control.v1.RegionService",
   methods: {
-    /**
-     * Nobody hands ownership to a drained region, and the global leader leaves it. Only commands of 0.2.0 call this and the
-     * next one; later ones call BeginEvacuation.
-     */
+    /** Nobody hands ownership to a drained region, and the global leader leaves it. Its ranges stay; BeginEvacuation moves them too. */
     drainRegion: {
       name: "DrainRegion",
       requestType: DrainRegionRequest as typeof DrainRegionRequest,

@@ -313,7 +313,7 @@ export interface CountMixedWritesResponse {
     | undefined;
   /** Empty: this is the last page. */
   nextPageToken: string;
-  /** What to do so that this database can commit such transactions together with another. Empty: it can. Absent before 0.7.0. */
+  /** What to do so that this database can commit such transactions together with another. Empty: it can. */
   obstacle?: string | undefined;
 }
 
@@ -345,7 +345,7 @@ export interface MeasuredTenant {
   size:
     | TenantSize
     | undefined;
-  /** The stored size of its rows, without indexes and free space. Agents before 0.7.0 leave it out. */
+  /** The stored size of its rows, without indexes and free space. */
   rowBytes?: number | undefined;
 }
 
@@ -372,7 +372,7 @@ export interface CountGlobalReferencesRequest {
 
 export interface CountGlobalReferencesResponse {
   counts: SpanReferences[];
-  /** Without regions. An agent of 0.7.0 sends none. */
+  /** Without regions. */
   directory?: Directory | undefined;
 }
 
@@ -390,7 +390,7 @@ export interface ListClaimedIndexesRequest {
 export interface ListClaimedIndexesResponse {
   /** The unique indexes whose values are claimed. Every region with the global rows stores a hash of each value. */
   indexes: string[];
-  /** The same indexes, with what they cost. An agent of 0.7.0 sends none. */
+  /** The same indexes, with what they cost. */
   claimed: ClaimedIndex[];
 }
 

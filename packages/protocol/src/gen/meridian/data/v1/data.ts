@@ -6036,24 +6036,6 @@ export const ReplicaServiceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Where the logs of shards end on this node's disk. Shards it has no log of are left out. */
-    getPositions: {
-      name: "GetPositions",
-      requestType: GetPositionsRequest as typeof GetPositionsRequest,
-      requestStream: false,
-      responseType: GetPositionsResponse as typeof GetPositionsResponse,
-      responseStream: false,
-      options: {},
-    },
-    /** What this node has served, and how fast it works. */
-    getLoad: {
-      name: "GetLoad",
-      requestType: GetLoadRequest as typeof GetLoadRequest,
-      requestStream: false,
-      responseType: GetLoadResponse as typeof GetLoadResponse,
-      responseStream: false,
-      options: {},
-    },
     /**
      * Whether the log of a shard that is served here has this entry, or had it before it was trimmed. Then it has
      * everything before it too.
@@ -6075,15 +6057,6 @@ export const ReplicaServiceDefinition = {
       requestType: CompareLogRequest as typeof CompareLogRequest,
       requestStream: false,
       responseType: CompareLogResponse as typeof CompareLogResponse,
-      responseStream: false,
-      options: {},
-    },
-    /** Where the logs of shards end that are led here and frozen for the operation. */
-    getBarriers: {
-      name: "GetBarriers",
-      requestType: GetBarriersRequest as typeof GetBarriersRequest,
-      requestStream: false,
-      responseType: GetBarriersResponse as typeof GetBarriersResponse,
       responseStream: false,
       options: {},
     },
@@ -6120,24 +6093,6 @@ export const ReplicaServiceDefinition = {
       requestType: DropMergedShardRequest as typeof DropMergedShardRequest,
       requestStream: false,
       responseType: DropMergedShardResponse as typeof DropMergedShardResponse,
-      responseStream: false,
-      options: {},
-    },
-    /** What logs on this node held that a higher generation went on without. */
-    listQuarantine: {
-      name: "ListQuarantine",
-      requestType: ListQuarantineRequest as typeof ListQuarantineRequest,
-      requestStream: false,
-      responseType: ListQuarantineResponse as typeof ListQuarantineResponse,
-      responseStream: false,
-      options: {},
-    },
-    /** Drops what is in quarantine of one shard, for good. */
-    dropQuarantine: {
-      name: "DropQuarantine",
-      requestType: DropQuarantineRequest as typeof DropQuarantineRequest,
-      requestStream: false,
-      responseType: DropQuarantineResponse as typeof DropQuarantineResponse,
       responseStream: false,
       options: {},
     },

@@ -20,7 +20,7 @@ export interface RegisterNodeRequest {
    * of a registration whose answer was lost gets the same epoch. Empty: each call is one of its own.
    */
   attempt: string;
-  /** What the node runs, and the formats it can deal with. Absent from nodes of 0.1.0. */
+  /** What the node runs, and the formats it can deal with. */
   version: string;
   format: number;
   oldestFormat: number;
@@ -31,10 +31,7 @@ export interface RegisterNodeRequest {
   isOwnAttempt: boolean;
   /** Failure domains of the node besides its zone and host. */
   labels: NodeLabel[];
-  /**
-   * Absent: the default pool, that of the reference node. With a pool, `oldest_format` is at least 4: a server that
-   * knows no pools then refuses the node.
-   */
+  /** Absent: the default pool, that of the reference node. With a pool, `format` is at least 4. */
   pool?:
     | NodePool
     | undefined;

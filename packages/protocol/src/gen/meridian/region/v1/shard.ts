@@ -20,7 +20,7 @@ import {
 
 /**
  * What every node answers, whatever it stores. With `NodeService` it is the whole contract of a data plane:
- * docs/building/data-planes.md. Nodes of 0.3.0 answer the same calls only in `ReplicaService`.
+ * docs/building/data-planes.md.
  */
 export type ShardServiceDefinition = typeof ShardServiceDefinition;
 export const ShardServiceDefinition = {

@@ -10,7 +10,7 @@ import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 export interface SynchronousRecord {
   /**
    * "none": there is no record. "alone": commits may be acknowledged without the standby. "in-step": the standby has every
-   * acknowledged commit. "not-kept": the cluster version is below 6, and nothing is recorded.
+   * acknowledged commit.
    */
   state: string;
   /** The node that commits wait for. Empty without a record. */

@@ -153,7 +153,7 @@ export interface ShardRecord {
   prior: Replica[];
   /**
    * In a standby region: the newest token that the region knows of the owner's shard, with epoch 0 if it knows none of
-   * this generation. Its replicas obey no leader above it. Absent in the owner region, and from servers of 0.2.0.
+   * this generation. Its replicas obey no leader above it. Absent in the owner region.
    */
   ownerToken:
     | Token

@@ -6,7 +6,7 @@ import type { KeyspaceName, MaxLag, RangeDescriptor, TakeoverPolicy } from '@mer
 import type { GlobalView } from '../global-view.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { rangeCan } from '../ownership/pool-checks.ts'
-import type { NodesOf } from './finalize-upgrade.ts'
+import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 
 export interface PolicyChange {
   readonly keyspace: KeyspaceName

@@ -1,10 +1,10 @@
 import { TXN_OPERATIONS_MAX } from '@meridian/store'
 import type { Operation } from '@meridian/store'
 import { EVENTS_PREFIX } from '@meridian/topology'
-import type { Changes } from './changes.ts'
-import type { EventExchange } from './event-exchange.ts'
-import type { EventLog } from './event-log.ts'
-import { eventCodec, headCodec, headKey } from './event-records.ts'
+import type { Changes } from '../events/changes.ts'
+import type { EventExchange } from '../events/event-exchange.ts'
+import type { EventLog } from '../events/event-log.ts'
+import { eventCodec, headCodec, headKey } from '../events/event-records.ts'
 
 export interface MoveOptions {
   readonly events: EventLog

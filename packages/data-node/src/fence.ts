@@ -1,2 +1,0 @@
-// The entry point that earlier releases had. Use `@meridian/agent/fence`.
-export * from '@meridian/agent/fence'
