@@ -1,5 +1,5 @@
 /**
- * `node tools/released/record.ts [CHECKOUT]`: adds what a release offers to the snapshots, and stores a cluster and a
+ * `node tools/released/record.ts [CHECKOUT]`: replaces the snapshots by what a release offers, and stores a cluster and a
  * backup of its format if there is none yet. Default: this checkout.
  */
 import { execFileSync } from 'node:child_process'
@@ -11,7 +11,7 @@ import { commandFields, routeFields } from './json-fields.ts'
 import { whileUp } from './lab-of.ts'
 import { postgresFields } from './postgres-fields.ts'
 import { BASE_PORT, writeSample } from './sample-data.ts'
-import { addToSnapshot, STORED } from './snapshots.ts'
+import { writeSnapshot, STORED } from './snapshots.ts'
 
 const ROOT = join(import.meta.dirname, '..', '..')
 const home = resolve(process.argv[2] ?? ROOT)
@@ -41,7 +41,7 @@ if (!existsSync(archive)) {
 }
 if (isRecent) {
   await whileUp(home, data, flags, async (run) => {
-    addToSnapshot('fields', [
+    writeSnapshot('fields', [
       ...(await routeFields([join(home, 'meridian')], data)),
       ...(await commandFields(run, folder.path)),
     ])
@@ -55,4 +55,4 @@ if (isRecent) {
     image,
   ])
 }
-if (format >= 5) addToSnapshot('postgres-fields', await postgresFields(home))
+if (format >= 5) writeSnapshot('postgres-fields', await postgresFields(home))

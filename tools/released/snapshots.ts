@@ -9,7 +9,7 @@ const fileOf = (name: Snapshot): string => join(import.meta.dirname, `${name}.tx
 
 export const readSnapshot = (name: Snapshot): string[] => readFileSync(fileOf(name), 'utf8').split('\n').filter(Boolean)
 
-/** A snapshot only grows. */
-export function addToSnapshot(name: Snapshot, lines: readonly string[]): void {
-  writeFileSync(fileOf(name), `${[...new Set([...readSnapshot(name), ...lines])].toSorted().join('\n')}\n`)
+/** Only the fields of the last release are promised, so each release replaces them. */
+export function writeSnapshot(name: Snapshot, lines: readonly string[]): void {
+  writeFileSync(fileOf(name), `${[...new Set(lines)].toSorted().join('\n')}\n`)
 }
