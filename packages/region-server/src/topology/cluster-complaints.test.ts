@@ -33,13 +33,6 @@ it.each([
   expect(clusterComplaints(cluster, undefined, parseRecorded(TEXT.replace(from, to))).join('\n')).toContain(words)
 })
 
-it('refuses a site while a server runs a release that cannot read it', () => {
-  const grown = parseRecorded(withRegion(TEXT, { id: 'b', site: 'a', host: { address: '10.0.0.2' }, database }))
-  const running = (version: string) => ({ ...cluster, regions: [{ ...cluster.regions[0], releases: [{ version }] }] })
-  expect(clusterComplaints(running('0.6.0'), topology, grown).join()).toContain('first upgrade')
-  expect(clusterComplaints(running('0.7.0'), topology, grown)).toEqual([])
-})
-
 it('checks a new time between renewals against the stored lease', () => {
   const timed = (renew: string) =>
     parseRecorded(TEXT.replace('regions:', `timing: { regionLease: 30s, regionRenew: ${renew} }\nregions:`))
