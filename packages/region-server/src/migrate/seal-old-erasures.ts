@@ -1,8 +1,9 @@
 import { ERASED_PREFIX, ERASURES_PER_CALL } from '@meridian/global'
 import type { Clock, DutyReport } from '@meridian/loop'
 import type { StoreRecord } from '@meridian/store'
+import { unchanged } from '@meridian/store'
 import { isMeridianError } from '@meridian/topology'
-import { madeSeal, sealing, TENANT_RESTORE_PREFIX, unchanged } from '../tenants/erasure-list.ts'
+import { madeSeal, sealing, TENANT_RESTORE_PREFIX } from '../tenants/erasure-list.ts'
 import type { ErasureParts } from '../tenants/erasure-list.ts'
 import { isSealed } from '../tenants/erasure-seal.ts'
 
