@@ -510,7 +510,7 @@ begin
       end if;
     end;
   end if;
-  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
+  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 then return null; end if;
   if current_setting('meridian.migrating', true) = 'on' then
     perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
     return null;
@@ -591,7 +591,7 @@ begin
   end if;
   if true and current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
-  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
+  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 then return null; end if;
   perform meridian.check_gates();
   return null;
 end $$;
@@ -638,7 +638,7 @@ begin
   end if;
   if current_setting('meridian.globals', true) <> '' and current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
-  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
+  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 then return null; end if;
   perform meridian.check_gates();
   return null;
 end $$;
@@ -1276,22 +1276,17 @@ begin
     end if;
   end if;
   foreach entry in array string_to_array(ltrim(coalesce(current_setting('meridian.gates', true), '')), ' ') loop
-    if strpos(entry, ':') > 0 then
-      -- This entry was made by the fence of 0.4.0.
-      doubted := split_part(entry, ':', 2);
-    else
-      -- Read the lease first: it may be renewed for other shards as soon as this shard has left its group.
-      until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
-      seen := split_part(entry, '/', 3);
-      is_unsure := pg_sequence_last_value('meridian.regrouped') > seen;
-      if is_unsure then
-        until_ms := meridian.lease_end(0);
-        is_unsure := (until_ms > date_part('epoch', clock_timestamp()) * 1000) is not true;
-      end if;
-      doubted := case when is_unsure or seen < greatest(pg_sequence_last_value('meridian.revoked'),
-          case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
-        then split_part(entry, '/', 1) end;
+    -- Read the lease first: it may be renewed for other shards as soon as this shard has left its group.
+    until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
+    seen := split_part(entry, '/', 3);
+    is_unsure := pg_sequence_last_value('meridian.regrouped') > seen;
+    if is_unsure then
+      until_ms := meridian.lease_end(0);
+      is_unsure := (until_ms > date_part('epoch', clock_timestamp()) * 1000) is not true;
     end if;
+    doubted := case when is_unsure or seen < greatest(pg_sequence_last_value('meridian.revoked'),
+        case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
+      then split_part(entry, '/', 1) end;
     if doubted is not null then
       select lease, meridian.lease_end(lease) into its_lease, until_ms from meridian.shard where opening = doubted;
       perform from meridian.shard where opening = doubted and lease = its_lease and state <> 'closed'
@@ -1916,7 +1911,7 @@ declare
 begin
   -- If a lease was first set during this call, its new shard would be reported as closed, and never be sent again. So start over.
   return (select case when has_new_lease then meridian.fence_changes(seen) else
-    jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout, 'isOld', is_old,
+    jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout,
       'isCompiled', is_compiled, 'changedMs', changed_ms, 'isWhole', since = 0, 'setting', (select name from meridian.tenant_setting),
       'removed', array(select unnest(openings) from meridian.removed_shards where since > 0 and version > since and version <= f.version),
       'rows', array(select jsonb_build_array(id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening, case when ends[lease] is null then 'closed' else state end, lease, shut)
@@ -2766,7 +2761,7 @@ declare
 begin
   if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;
   if (current_setting('meridian.source_list_version', true) = concat(own, ' ', pg_sequence_last_value('meridian.copy_writer'))) is not true then perform meridian.list_sources(own); end if;
-  select (stream = own or version is null) is true into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
+  select (stream = own) is true into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
   return is_own is true;
 end $$;
 
@@ -3024,7 +3019,7 @@ begin
     or not pg_visible_in_snapshot(writer, pg_current_snapshot()) then return; end if;
   select concat(string_agg(('x' || encode(start_key, 'hex')), ' ' order by start_key)) into list
     from (select start_key, is_own, lag(is_own, 1, false) over (order by start_key) as was_own
-      from (select start_key, (stream = own or version is null) is true and row_number() over (order by start_key) < 10000 as is_own
+      from (select start_key, (stream = own) is true and row_number() over (order by start_key) < 10000 as is_own
         from meridian.copy order by start_key limit 10000) first) pairs
     where is_own <> was_own;
   perform set_config('meridian.source_list', case when length(list) > 8000 then '' else list end, false),
@@ -3293,26 +3288,6 @@ begin
   elsif not found and becomes is not null then
     perform meridian.refuse_duplicate(wanted.index_name);
   end if;
-end $$;
-
-CREATE FUNCTION meridian.missing_claim_triggers() RETURNS TABLE(schema name, name name, statement text)
-    LANGUAGE plpgsql
-    SET search_path TO 'pg_catalog', 'pg_temp'
-    SET "TimeZone" TO 'UTC'
-    SET "DateStyle" TO 'ISO, MDY'
-    SET "IntervalStyle" TO 'postgres'
-    SET bytea_output TO 'hex'
-    SET extra_float_digits TO '3'
-    SET quote_all_identifiers TO 'off'
-    SET standard_conforming_strings TO 'on'
-    SET jit TO 'off'
-    AS $$
-#variable_conflict use_column
-begin
-  return query select nspname, relname, format('create or replace trigger "Meridian_claim" after insert or update or delete on %s
-      for each row execute function meridian.claim_row()', c.oid::regclass)
-    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
-      and not exists (select from pg_trigger where tgrelid = c.oid and exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, 'claim_row'))) order by 1, 2;
 end $$;
 
 CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
@@ -4030,7 +4005,7 @@ begin
       else jsonb_insert(old_image, '{writers,0}', to_jsonb(writer::text)) end
     where ctid = place and hash = hashed and xact = pg_current_xact_id() returning ctid, xmin into place, written_by;
   if not found then
-    is_merged := is_merged and not to_regproc('meridian.mixed_signature') is not null and exists (select from pg_index where indexrelid = to_regclass(case cardinality(parse_ident(claimed_index)) when 1 then 'public.' else '' end || claimed_index) and indimmediate);
+    is_merged := is_merged and exists (select from pg_index where indexrelid = to_regclass(case cardinality(parse_ident(claimed_index)) when 1 then 'public.' else '' end || claimed_index) and indimmediate);
     select jsonb_object('{index_name,hash,tenant,stamp}', array[index_name::text collate "C", hash::text collate "C", tenant::text collate "C", stamp::text collate "C"]), tenant into present, claimant
       from meridian.claim where index_name = claimed_index and hash = hashed;
     if present is not null and meridian.may_change_claim(claimant, writer) then
@@ -4150,7 +4125,7 @@ begin
   end loop;
 end $_$;
 
-CREATE FUNCTION meridian.refresh_claimed() RETURNS TABLE(schema name, name name, statement text)
+CREATE FUNCTION meridian.refresh_claimed() RETURNS TABLE(schema name, name name)
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
     SET "TimeZone" TO 'UTC'
@@ -4177,7 +4152,9 @@ begin
   insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
     on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
   perform meridian.compile_claims();
-  return query select * from meridian.missing_claim_triggers();
+  return query select nspname, relname from pg_class c join pg_namespace n on n.oid = relnamespace
+    where c.oid in (select relation from meridian.claimed_index)
+      and not exists (select from pg_trigger where tgrelid = c.oid and exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, 'claim_row'))) order by 1, 2;
 end $$;
 
 CREATE FUNCTION meridian.refuse(code text, detail text) RETURNS void
@@ -4503,7 +4480,7 @@ CREATE FUNCTION meridian.required_parents(document jsonb) RETURNS SETOF text
     AS $$
 begin
   return query select query from meridian.parent_lookups(document -> 'changes')
-    where parent in (select jsonb_array_elements(document -> 'referenced')) or array(select unnest(string_to_array(query, ' ')) collate "C" order by 1) in (select array(select unnest(string_to_array(given, ' ')) collate "C" order by 1) from jsonb_array_elements_text(document -> 'parents') given);
+    where parent in (select jsonb_array_elements(document -> 'referenced'));
 end $$;
 
 CREATE FUNCTION meridian.retry_duplicate() RETURNS void
@@ -4553,15 +4530,6 @@ declare
 begin
   body := meridian.request_cipher(key, id, body);
   return meridian.request_signature(key, id, body) || body;
-end $$;
-
-CREATE FUNCTION meridian.secretly(statement text) RETURNS void
-    LANGUAGE plpgsql
-    AS $$
-begin
-  execute statement;
-exception when others or query_canceled then
-  raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 
 CREATE FUNCTION meridian.send_mark(news jsonb) RETURNS void
@@ -4791,13 +4759,6 @@ declare
   encrypted bytea := decode(substr(request, 65), 'hex');
   document jsonb := convert_from(meridian.open_request(id, signature, encrypted), 'UTF8');
 begin
-  if to_regproc('meridian.mixed_signature') is not null then
-    -- The commit may have begun before the upgrade, and that agent passes the request on without a look at the home's release.
-    if document is null and sha256(signature) = sha256(meridian.mixed_signature(id, encrypted)) then
-      document := convert_from(meridian.mixed_cipher(id, encrypted), 'UTF8');
-    end if;
-    document := document || jsonb_build_object('parents', array(select meridian.required_parents(document)));
-  end if;
   if document is null then
     raise exception using errcode = '42501', message = 'meridian: this database has not signed the request';
   end if;
@@ -5228,15 +5189,8 @@ declare
   changes jsonb;
 begin
   changes := meridian.fence_changes(seen);
-  if not (changes->'isOld')::boolean then
-    perform set_config('meridian.seen', changes->>'version', false);
-    return changes || jsonb_build_object('holds', (select jsonb_object_agg(request, keys) from meridian.mixed_hold));
-  end if;
-  return changes || (select jsonb_build_object(
-      'rows', coalesce(jsonb_agg(jsonb_build_array(id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening,
-        case gauge when opening then 'open' when -opening then 'frozen' else 'closed' end, gate, null)), '[]'),
-      'leases', coalesce(jsonb_object_agg(gate, meridian.gauge('meridian.until_', gate)), '{}'))
-    from meridian.shard, meridian.gauge('meridian.open_', gate) where gate is not null);
+  perform set_config('meridian.seen', changes->>'version', false);
+  return changes || jsonb_build_object('holds', (select jsonb_object_agg(request, keys) from meridian.mixed_hold));
 end $$;
 
 CREATE FUNCTION meridian.will_change(part oid, place tid, was anyelement, becomes anyelement) RETURNS boolean
@@ -5615,7 +5569,6 @@ CREATE TABLE meridian.fence (
     version integer DEFAULT 1 NOT NULL,
     changed_ms bigint DEFAULT 0 NOT NULL,
     is_compiled boolean DEFAULT false NOT NULL,
-    is_old boolean NOT NULL,
     CONSTRAINT fence_single_check CHECK (single)
 );
 

@@ -535,13 +535,6 @@ describe('eu lacks tenant 2, and reads its copy of tenant 1 together with its ow
     expect(await failure(app, BOTH)).toMatch(/^57P03 .* no current copy/)
   })
 
-  it('refuses the read while the database has the schema of 0.7.0', async () => {
-    const app = await connectInEu()
-    await regions.eu.sql('alter function meridian.sources_of rename to later')
-    onTestFinished(async () => void (await regions.eu.sql('alter function meridian.later rename to sources_of')))
-    expect(await failure(app, BOTH)).toMatch(/^0A000 .* no other owner has them all/)
-  })
-
   const changeCopies = (fields: object): string =>
     `update meridian.copy set document = (document::jsonb || '${JSON.stringify(fields)}')::json`
   const [SOURCE, NO_SOURCE] = [

@@ -98,18 +98,11 @@ it('a process that hangs keeps its last count, and is not asked again', async ()
   expect(asked).toHaveLength(2)
 })
 
-it('starts beside a process of 0.7.0 and after a crash, and tells an abstract socket nothing', async () => {
+it('starts after a crash has left its socket file', async () => {
   const port = await freePort()
-  const received: Buffer[] = []
-  await using former = createServer((socket) => socket.destroy()).listen({ host: '127.0.0.1', port, reusePort: true })
-  await using abstract = createServer((socket) => socket.on('data', (bytes: Buffer) => received.push(bytes)))
-  await Promise.all(
-    [former, abstract.listen(`\0meridian-proxy/127.0.0.1:${port}/2`)].map((each) => once(each, 'listening')),
-  )
   await writeFile(join(SOCKETS, `127.0.0.1:${port}-1.sock`), '')
   await using first = await startProcess(port, 1)
-  const client = await waitFor('a session of the new process', () => first.connect().catch(() => undefined))
-  expect([await one(client, 'select here()'), received]).toEqual(['east', []])
+  expect(await one(await first.connect(), 'select here()')).toBe('east')
 })
 
 it.each([false, true])('the port of another program is refused (SO_REUSEPORT: %s)', async (reusePort) => {

@@ -21,7 +21,6 @@ import { MigrationRecovery } from '../schema/run/recover.ts'
 import { IdFollower } from '../streams/ids/follow-ids.ts'
 import { forgottenWriter } from '../streams/plan/writers.ts'
 import { StandbySlotWatch } from '../streams/standby-slot-watch.ts'
-import { finishUpgrade } from '../streams/upgrade/convert.ts'
 import { AbandonedSessions } from './abandoned-sessions.ts'
 import type { AgentRun, Loop, RunParts } from './agent-run.ts'
 import { pulseWhileLate, writeMarks } from './heartbeat.ts'
@@ -187,11 +186,6 @@ const migrationLogin: Open = ({ session, reconciler }, { config }) => {
   return { watches: [recovery.watch], notes: () => [recovery.note] }
 }
 
-const upgrade: Open = (run, { config: { clock, log } }) => {
-  const options = { connections: run.session.connections, facts: () => run.reported(), clock, log }
-  return { loops: [(signal) => finishUpgrade(options, signal)] }
-}
-
 export const FEATURES: readonly Open[] = [
   streams,
   standbySlots,
@@ -209,5 +203,4 @@ export const FEATURES: readonly Open[] = [
   materializedViews,
   rollouts,
   migrationLogin,
-  upgrade,
 ]

@@ -131,14 +131,12 @@ export class ClaimKeeper {
     name: 'the claims',
     inputs: ['claims'],
     // Whether the home can commit claims depends on its server's settings, whose change this database does not notice. So the
-    // poll also runs when this text changes: when a peer restarts (`boots`), may write again after that (`standing`), or
-    // switches synchronous mode. That mode is an obstacle only at a home with the schema of release 0.7.0.
+    // poll also runs when this text changes: when a peer restarts (`boots`), or may write again after that (`standing`).
     memory: () =>
       [...this.#options.peers.values()]
         .map(
           ({ state }) =>
-            typeof state === 'object' &&
-            `${state.standing} ${state.boots.find(({ endedMs }) => endedMs === null)?.id} ${state.synchronousNames}`,
+            typeof state === 'object' && `${state.standing} ${state.boots.find(({ endedMs }) => endedMs === null)?.id}`,
         )
         .join() + this.#hasSynchronous,
     pauseMs: (tookMs) => Math.max(POLL_EVERY_MS, this.#failure === undefined ? REST_PER_WORK * tookMs : 0),

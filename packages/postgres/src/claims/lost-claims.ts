@@ -67,10 +67,9 @@ const REQUESTED = `select claim from (
   where claim <> 'null'`
 /**
  * Whether a database may have deleted a request that ended after $1. The sequence `mixed_forgotten` holds the time up to which
- * its agent has deleted requests. An agent of release 0.7.0 instead empties a request's `document`, with its claims, at once.
+ * its agent has deleted requests.
  */
-const HAS_FORGOTTEN = `select pg_sequence_last_value(to_regclass('meridian.mixed_forgotten')) > $1
-  or exists (select from meridian.mixed_request where vote = 'yes' and document is null and at_ms > $1)`
+const HAS_FORGOTTEN = `select pg_sequence_last_value('meridian.mixed_forgotten') > $1`
 /** The unique indexes that have claims. `value_sql` is the expression that gives a row's unique value as text. */
 const INDEXES = `select name, relation::text, tenant_column as column, value_sql as sql
   from meridian.claimed_index join meridian.listed_table using (relation)`

@@ -3,7 +3,7 @@ import { MeridianError } from '@meridian/topology'
 import { isLockTimeout, rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { CHANGE_LOCK } from '../stored/fence/locks.ts'
-import { AGENT_LOCK } from '../streams/agent-lock.ts'
+import { AGENT_LOCK } from '../stored/fence/locks.ts'
 import { synchronize } from '../streams/steps/synchronize.ts'
 
 // Ends the sessions that stand in the way of `force-open`, the emergency command that makes a database writable without

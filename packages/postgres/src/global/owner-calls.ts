@@ -9,8 +9,7 @@ import { ticketLock } from '../stored/global/mailbox-sql.ts'
 import { hasCommitted, OWNED_RANGES } from '../stored/global/reference-check-sql.ts'
 
 // What an agent runs in the database of another owner for a check of references (see `reference-checker.ts`). Each function
-// takes one round trip on a pipelined connection. The statements call only functions that the schema of 0.7.0 has too, so
-// the check works during a rolling upgrade.
+// takes one round trip on a pipelined connection.
 
 /** How long the check waits for the copy of the global rows to catch up. */
 const CATCH_UP_MS = 3_000

@@ -187,12 +187,7 @@ export class Coordinator {
         if (this.#failures.has(id) || !peers.has(home)) await listIfReplaced()
         // A former home that has been removed will never answer.
         if (!peers.has(home)) return 'aborted'
-        const link = this.#linkTo(home, signal)
-        // A home of release 0.7.0 cannot free a claim that this database has not replicated yet (`hasUnseenClaims`), so such a
-        // change is left out for it, and the value would stay reserved. Unless the home is known to be newer (`hasMerged`), the
-        // agent therefore frees the claim later, by comparing all claims with their rows (a repair).
-        if (request.hasUnseenClaims && !link.hasMerged(id)) await store.askForRepair()
-        const outcome = await link.finish(request, gid, decision)
+        const outcome = await this.#linkTo(home, signal).finish(request, gid, decision)
         if (outcome === 'unsure') await listIfReplaced()
         return outcome
       },
@@ -242,9 +237,8 @@ export class Coordinator {
       const [{ home, hasSynchronous }, sentMs] = [found, clock.nowMs()]
       try {
         const link = this.#linkTo(home, signal)
-        // The answer is a refusal, or the name of the prepared transaction (`gid`). The callback converts the request for a
-        // home of release 0.7.0.
-        const answer = await link.prepare(request, mayBePrepared, (document) => store.forOldHome(document))
+        // The answer is a refusal, or the name of the prepared transaction (`gid`).
+        const answer = await link.prepare(request, mayBePrepared)
         // Waiting transactions learn the round trip time to the home, and do not poll for their vote before it has passed.
         store.tripMs = link.tripMs
         if (typeof answer === 'string') return { home, gid: answer }

@@ -6,10 +6,8 @@ import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
 import { reasonIn } from '../db/refusal-text.ts'
-import { refusal } from '../routing/reasons.ts'
 import { MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
 import type { MixedRefusal } from '../stored/mixed/protocol.ts'
-import { IS_UPGRADED_HOME } from '../stored/upgrade/old-requests.ts'
 import { endPrepared, WAIT_INSIDE_REGION } from './prepared.ts'
 import type { Request } from './requests.ts'
 
@@ -23,7 +21,6 @@ import type { Request } from './requests.ts'
 
 /** The SQLSTATEs lock_not_available, deadlock_detected and query_canceled. */
 const CONFLICTS = new Set(['55P03', '40P01', '57014'])
-const UNDEFINED_FUNCTION = '42883'
 /**
  * Whether the home still has its lease, the time-limited right to write global rows. They belong to the range of tenants whose
  * start key is empty. A row without `id` is a range that has not been assigned to any owner yet.
@@ -63,14 +60,6 @@ const AWAIT_ORIGIN = 'select meridian.await_readers($1)'
 const AWAIT_ALL =
   'select * from (select meridian.await_readers() offset 0) listed where meridian.await_readers($1) is not null'
 
-const upgraded = new WeakSet<Database>()
-
-/** Whether the home has the schema of release 0.7.0. Once it has a later one, this takes no round trip. */
-export async function isOldHome(db: Database): Promise<boolean> {
-  if (!upgraded.has(db) && (await value<boolean>(db, IS_UPGRADED_HOME)) === true) upgraded.add(db)
-  return !upgraded.has(db)
-}
-
 /** Opens a connection whose commits wait for the synchronous standbys inside the database's region. */
 export async function connectForCommits(
   address: DatabaseAddress,
@@ -81,7 +70,7 @@ export async function connectForCommits(
   const client = await connectUntil(address, options, signal)
   // If this region falls silent, its open transaction must not keep its locks at the home.
   const settings = `${WAIT_INSIDE_REGION}; set idle_in_transaction_session_timeout = ${VOTE_MS_MAX}`
-  await Promise.all([client.query(settings), isOldHome(client)])
+  await client.query(settings)
   return client
 }
 
@@ -117,11 +106,6 @@ function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
   if (/^meridian: [A-Z_]+$/.test(message) || /^(?:08|57P|25006|25P02|26000)/.test(code)) throw error
   if (code === TOO_MANY_PREPARED) return OVERLOADED
   if (CONFLICTS.has(code)) return hasOnlyClaims ? CLAIM_LOCKED : LOCKED
-  // Without a context (`where`), the missing function is `prepare_mixed` itself, so the home has too old a release.
-  if (code === UNDEFINED_FUNCTION && error.where === undefined) {
-    const { name, ...fields } = refusal('home-cannot-commit-mixed', { remedy: 'Upgrade the home.' })
-    return { ...fields, reason: name }
-  }
   // The detail is left out, because it may show values that the application's role cannot read. Only the name of a reason is
   // taken from it, which Meridian's own refusals (0A000) have there.
   return {

@@ -8,15 +8,7 @@ import { Connections, shared } from '../db/connections.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
 import { READERS_WAIT_MS } from '../stored/sql/readers-sql.ts'
-import {
-  awaitReadersAt,
-  commitAt,
-  connectForCommits,
-  isOldHome,
-  OVERLOADED,
-  prepareAt,
-  rollBackAt,
-} from './home-calls.ts'
+import { awaitReadersAt, commitAt, connectForCommits, OVERLOADED, prepareAt, rollBackAt } from './home-calls.ts'
 import type { Readers } from './home-calls.ts'
 import { Places } from './places.ts'
 import { findPrepared, newGid } from './prepared.ts'
@@ -77,8 +69,6 @@ export class HomeLink {
   /** A semaphore with one place for each transaction that this origin may have prepared at the home at the same time. */
   readonly #places: Places
   readonly #lanes = new Set<Lane>()
-  /** The ids of the running requests for which {@link hasMerged} is true. */
-  readonly #merged = new Set<string>()
   readonly #tripsMs: number[] = []
   /** One wait for replication that many commits share: until the `origin` has the rows, or `all` readers have. */
   readonly #awaitTogether: Readonly<Record<Readers, () => Promise<boolean | undefined>>>
@@ -115,15 +105,10 @@ export class HomeLink {
    * Makes one attempt to prepare the request. It then has a place until `finish` or `release`.
    *
    * @param mayBePrepared an earlier attempt may have succeeded. Its prepared transaction is then used
-   * @param forOldHome converts the document for a home of release 0.7.0
    * @returns the identifier (gid) of the prepared transaction, or the error with which the application's commit must fail
    * @throws if a later attempt may succeed
    */
-  async prepare(
-    request: Request,
-    mayBePrepared: boolean,
-    forOldHome: (document: string) => Promise<string>,
-  ): Promise<string | MixedRefusal> {
+  async prepare(request: Request, mayBePrepared: boolean): Promise<string | MixedRefusal> {
     const { id, tenant } = request
     if (!(await this.#places.take(id, PLACE_MS_MAX, this.#signal))) return OVERLOADED
     const weight = Math.ceil(request.document.length / CHARACTERS_PER_WEIGHT)
@@ -132,15 +117,12 @@ export class HomeLink {
       answer = await this.#inLane(weight, async (db) => {
         const earlier = mayBePrepared ? await findPrepared(db, this.#origin, id) : undefined
         if (earlier !== undefined) return earlier
-        const isOld = await isOldHome(db)
-        const document = isOld ? await forOldHome(request.document) : request.document
         const [gid, sentMs] = [newGid({ origin: this.#origin, request: id, tenant }), this.#clock.nowMs()]
         const lockMs = Math.min(weight * LOCK_MS_PER_WEIGHT, LOCK_MS_MAX)
-        const refusal = await prepareAt(db, gid, { ...request, document }, lockMs)
+        const refusal = await prepareAt(db, gid, request, lockMs)
         // Only small requests measure the round trip, because a large one also keeps the home working.
         if (weight < BUSY_WEIGHT && this.#tripsMs.push(this.#clock.nowMs() - sentMs) > TRIP_SAMPLES)
           this.#tripsMs.shift()
-        if (refusal === undefined && !isOld) this.#merged.add(id)
         return refusal ?? gid
       })
       return answer
@@ -148,14 +130,6 @@ export class HomeLink {
       // Without a gid, no `finish` follows that would free the place.
       if (typeof answer !== 'string') this.release(id)
     }
-  }
-
-  /**
-   * Whether this request is known to be prepared at a home that merges claims: it applies them to its current rows, even if the
-   * origin computed them from an outdated replica. A home of release 0.7.0 cannot do that.
-   */
-  hasMerged(id: string): boolean {
-    return this.#merged.has(id)
   }
 
   /**
@@ -170,21 +144,18 @@ export class HomeLink {
    */
   async finish(request: Request, gid: string, decision: Decision): Promise<Exclude<MixedOutcome, 'lost'>> {
     const { id, hasOnlyClaims, isMerged } = request
-    // `isMerged` says that the request has only claims that can be merged, and `hasMerged` that this home does merge them.
-    const needsNoCopy = isMerged && this.hasMerged(id)
     // The place can be freed before the transaction ends, because the next request reaches the home after this call.
     this.release(id)
     if (decision === 'rollback') return this.#inLane(1, (db) => rollBackAt(db, gid)).then(() => 'aborted')
-    const [outcome, isReplicated] = needsNoCopy
+    const [outcome, isReplicated] = isMerged
       ? [await this.#inLane(1, (db) => commitAt(db, gid, id)), true]
       : await this.#commitAndAwait(gid, id, hasOnlyClaims ? 'origin' : 'all')
     if (outcome !== 'committed' || (!hasOnlyClaims && isReplicated === false)) return outcome
     return hasOnlyClaims || isReplicated === true ? 'replicated' : 'unsure'
   }
 
-  /** Forgets a request, and gives its place to the next. */
+  /** Gives a request's place to the next. */
   release(id: string): void {
-    this.#merged.delete(id)
     this.#places.release(id)
   }
 

@@ -14,12 +14,6 @@ import { READ_LEASE } from '../stored/fence/read-lease.ts'
 import { CLAIM_CHANGES, HAS_ONLY_CLAIMS, HOME_NODE, IS_MERGED } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
 import { KEY_BYTES } from '../stored/mixed/signing-sql.ts'
-import {
-  DROP_OLD_REQUEST_FUNCTIONS,
-  FOR_OLD_HOME,
-  HAS_UNSEEN_CLAIMS,
-  WITHOUT_UNSEEN_CLAIMS,
-} from '../stored/upgrade/old-requests.ts'
 import { DROPPED, tableFacts } from '../streams/lost/changes.ts'
 import type { Change, TableFacts } from '../streams/lost/changes.ts'
 import { listingOf } from '../streams/lost/halves.ts'
@@ -53,11 +47,6 @@ export interface Request {
    * replicated back.
    */
   readonly isMerged: boolean
-  /**
-   * It deletes a claim that this database has not replicated from the home yet. A home of release 0.7.0 cannot apply that, so
-   * the claim may be left over: see `askForRepair`.
-   */
-  readonly hasUnseenClaims: boolean
   /** It has written both a tenant and global rows of the application, so the readers of that tenant must wait for it. */
   readonly needsHold: boolean
   readonly hasVote: boolean
@@ -115,8 +104,6 @@ export async function createSecret(db: Database): Promise<void> {
     `insert into meridian.mixed_secret as s (secret) values (sha256(${random} || ${random} || ${random})) on conflict (single) do update
      set secret = excluded.secret || substr(s.secret, 1, ${KEY_BYTES} * case when ${hasOlderSnapshot} then ${EARLIER_KEYS_MAX} else 1 end)`,
   )
-  // An upgrade from release 0.7.0 leaves that release's signing functions in place until an agent of this release runs.
-  await db.query(DROP_OLD_REQUEST_FUNCTIONS)
 }
 
 /** The ids of all requests without an outcome. This reads the whole table. */
@@ -129,7 +116,7 @@ export const KEEP_INDEX_PLANS =
 
 /** Reads each {@link Request} of the ids $1 that has no outcome. */
 const READ = `select id, (meridian.now_ms() - at_ms)::float8 as "ageMs", document::text, document -> 'tenant' as tenant, vote is not null as "hasVote",
-    ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", ${IS_MERGED} as "isMerged", ${HAS_UNSEEN_CLAIMS} as "hasUnseenClaims",
+    ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", ${IS_MERGED} as "isMerged",
     document ->> 'held' is not null and not document ? 'isListed' as "needsHold",
     refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
   from meridian.mixed_request where id = any($1::uuid[]) and outcome is null order by at_ms`
@@ -222,24 +209,6 @@ export class RequestStore {
   /** Those of these requests that have no outcome, the oldest first. */
   read(ids: readonly string[]): Promise<Request[]> {
     return this.#query('requests', READ, [ids])
-  }
-
-  /**
-   * Converts a request's document for a home of release 0.7.0. That home needs queries for the rows to which the foreign keys
-   * refer, and would refuse the deletion of a claim that this database has not replicated yet.
-   */
-  async forOldHome(document: string): Promise<string> {
-    const sql = `select (${FOR_OLD_HOME})::text from (select ${WITHOUT_UNSEEN_CLAIMS} from (select $1::jsonb) given (document)) known (document)`
-    return (await this.#connections.use((db) => value<string>(db, sql, [document]))) ?? document
-  }
-
-  /**
-   * Makes the agent compare all claims with their rows, and so free the leftover ones. The coordinator asks for this after a
-   * request with `hasUnseenClaims`, unless the home is known to have deleted those claims. The argument 0 stands for all
-   * tables.
-   */
-  async askForRepair(): Promise<void> {
-    await this.#query('repair', 'select meridian.note_unclaimed(0)')
   }
 
   /** Makes the proxies hold the tenants of a request. Its commit must still wait for {@link awaitProxies}. */

@@ -23,7 +23,7 @@ export function fingerprintOf(secret: string): string {
   return salt === undefined ? MD5 : saltFingerprint(salt)
 }
 
-/** Removes the hash of the whole secret, which agents of 0.7.0 put after a space. They accept a fingerprint without it. */
+/** Removes the hash of the whole secret, which release 0.7.0 has stored after a space. */
 export const withoutSecretHash = (fingerprint: string | null): string | null => fingerprint?.replace(/ .*/, '') ?? null
 
 export const isSamePassword = (a: string, b: string): boolean => withoutSecretHash(a) === withoutSecretHash(b)

@@ -724,13 +724,6 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       },
     ))
 
-  it('reads a database of release 0.7.0, whose roles cannot read the parents of child tables', () =>
-    withSchema('revoke all on meridian.child_table from public; set local role weak', () => {
-      expect(catalog.tables.get('of_two')?.[0]?.via).toEqual(['p'])
-      expect(outcome('select * from child where p = 4')).toBe('keyed c.id=4')
-      expect(outcome('select * from of_two where p = 4')).toBe('open')
-    }))
-
   it('finds the writes that a stale copy would skip', () => {
     expect(analyzer.analyze('insert into g values (1) on conflict do nothing').analysis.searchesGlobal).toBe(true)
     expect(analyzer.analyze('delete from temporary_view').analysis).toMatchObject({

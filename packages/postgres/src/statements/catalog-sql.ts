@@ -1,5 +1,4 @@
 import type { KeyType } from '../db/keys.ts'
-import { quoteText } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import type { ShardedTable } from '../db/tables-file.ts'
 import { viaSql } from '../stored/sql/kind-sql.ts'
@@ -299,16 +298,9 @@ const catalogSql = (listed: string): string =>
      'builtIn', ${list(BUILT_IN)}, 'mutableFunctions', array(${MUTABLE_FUNCTIONS}),
      'voidFunctions', array(${VOID_FUNCTIONS}), 'everywhere', ${list(EVERYWHERE)})::text`
 
-const listedSql = (via: string): string =>
-  list(`select nspname as schema, relname as name, tenant_column as column, coalesce(${via}, '{}') as via
+const LISTED =
+  list(`select nspname as schema, relname as name, tenant_column as column, coalesce(${viaSql('c.oid')}, '{}') as via
         from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace`)
-
-/**
- * SQL for `listed`. In a database of release 0.7.0, the application's roles cannot read the parents of child tables. So that
- * query runs in `find_tenant`, which returns NULL instead of failing.
- */
-const LISTED = `coalesce(convert_from(decode(meridian.find_tenant(encode(convert_to(
-    ${quoteText(`select ${listedSql(viaSql('c.oid'))}`)}, 'UTF8'), 'hex')), 'hex'), 'UTF8')::json, ${listedSql('null::text[]')})`
 
 /** Returns one JSON text, for `parseCatalog`. Any role may run it in a database where Meridian is installed. */
 export const CATALOG_SQL = catalogSql(LISTED)

@@ -154,11 +154,7 @@ export function parseCatalog(
   const listed = new Map(stored.relations.map((each) => [each.id, byName.get(quoteTable(each))]))
   const keysToTenants = ({ foreignKeys }: StoredRelation): StoredRelation['foreignKeys'] =>
     foreignKeys.filter(({ target }) => listed.get(target)?.column)
-  /** A database of release 0.7.0 does not tell `via`. It is known there if a child table has only one key to a tenant table. */
-  const viaOf = (relation: StoredRelation): readonly string[] => {
-    const [given, [only, other]] = [viaColumns(listed.get(relation.root) ?? {}), keysToTenants(relation)]
-    return given.length === 0 && relation.followsParent && only && !other ? only.columns.slice(0, 1) : given
-  }
+  const viaOf = ({ root }: StoredRelation): readonly string[] => viaColumns(listed.get(root) ?? {})
   const byId = new Map(stored.relations.map((each) => [each.id, tableOf(each, listed.get(each.root), viaOf(each))]))
 
   /**

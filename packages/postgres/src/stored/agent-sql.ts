@@ -26,7 +26,6 @@ import { REPLAY_SQL } from './sql/replay-sql.ts'
 import { ROLE_SQL } from './sql/role-sql.ts'
 import { SCHEMA_SQL } from './sql/schema-sql.ts'
 import { ONLY_AGENT_SQL } from './table-guards.ts'
-import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
 
 // Assembles the part of the schema `meridian` that the agent needs, the process that manages one database and its logical
 // replication to and from other regions. `meridian postgres install` runs the script, also to upgrade a live database.
@@ -89,15 +88,7 @@ create or replace function meridian.timeline() returns text language sql volatil
 create or replace function meridian.durable() returns text language sql volatile
   return set_config('synchronous_commit',
     case when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 then 'local' else 'on' end, true);
-
--- Runs a statement that holds a password. Only agents of release 0.7.0 call it, which go on running during an upgrade.
-create or replace function meridian.secretly(statement text) returns void language plpgsql as $$
-begin
-  execute statement;
-exception when others or query_canceled then
-  raise exception using errcode = sqlstate, message = sqlerrm;
-end $$;
-${ONLY_AGENT_SQL}${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${DROP_UNREAD_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${tenantParentsSql(type)}${claimSql(type)}${claimTriggerSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
+${ONLY_AGENT_SQL}${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${DROP_UNREAD_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${tenantParentsSql(type)}${claimSql(type)}${claimTriggerSql(type)}${IDENTITY_SQL}`
 
 /**
  * Recreates Meridian's unlogged sequences if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

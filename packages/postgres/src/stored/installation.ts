@@ -18,11 +18,18 @@ import { directoryColumnSql, directoryViaSql } from './sql/kind-sql.ts'
 export const SCHEMA_VERSION = 7
 /** The first schema version with local tables, a custom tenant setting, and subscriptions that several ranges share. */
 const SHARED_STREAMS_SCHEMA = 3
+/** The schema version of 0.8.0, the oldest beside which processes of this release run. */
+const ROLLING_SCHEMA = 6
 /** The first schema version with directory tables. */
 const DIRECTORY_SCHEMA = 6
 
 export const OUTDATED =
   'has the fence of an earlier Meridian. Run `meridian postgres install` for the databases of all regions'
+
+export const STOPPED_UPGRADE = 'Follow "Upgrade a stopped cluster" in docs/operating/upgrade.md'
+
+export const tooOld = (): MeridianError =>
+  new MeridianError('CONFIG_INVALID', `this database has the schema of a release before 0.8.0. ${STOPPED_UPGRADE}`)
 
 /** What `install` has recorded in a database. Tables have their present names, and are sorted by them. */
 export interface Installation extends Tables {
@@ -31,6 +38,8 @@ export interface Installation extends Tables {
   readonly complete: boolean
   /** Whether an earlier release has installed the schema. */
   readonly isOutdated: boolean
+  /** Set if that release is too old for a rolling upgrade. */
+  readonly isTooOld?: true
   /** Set if release 0.4.0 has installed the schema. */
   readonly isFirstRelease?: true
 }
@@ -90,6 +99,7 @@ export async function findInstallation(db: Database): Promise<Installation | und
     keyType: head.key_type,
     complete: head.complete,
     isOutdated,
+    ...(head.version < ROLLING_SCHEMA && { isTooOld: true }),
     ...(isFirstRelease && { isFirstRelease }),
     tables: listed.flatMap(({ column, ...table }) =>
       column === null || column === NO_TENANT ? [] : [{ ...table, column }],
@@ -106,9 +116,16 @@ export async function findInstallation(db: Database): Promise<Installation | und
   }
 }
 
+/** @throws MeridianError CONFIG_INVALID if the database has a schema that only `install` may read */
+export async function assertNotTooOld(db: Database): Promise<void> {
+  if ((await value(db, `select to_regclass('meridian.installation')`)) === undefined) return
+  if (await value(db, `select version < ${ROLLING_SCHEMA} from meridian.installation`)) throw tooOld()
+}
+
 /** @throws MeridianError CONFIG_INVALID unless the fence of this release is installed on all tables. */
 export async function readInstallation(db: Database): Promise<Installation> {
   const found = await findInstallation(db)
+  if (found?.isTooOld === true) throw tooOld()
   if (found?.isOutdated === true) throw new MeridianError('CONFIG_INVALID', `this database ${OUTDATED}`)
   if (found?.complete === true) return found
   const what = found === undefined ? 'is not installed' : 'is installed only in part'

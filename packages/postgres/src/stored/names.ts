@@ -50,12 +50,9 @@ export const steadyPublication = (reader: NodeId): string =>
 
 export const temporaryPublication = (stream: string): string => `meridian_${idOfStream(stream)}`
 
-/**
- * The publication of a stream's rows. `oldPublication` is set only for a stream that release 0.4.0 has created under another
- * name.
- */
-export const publicationOf = ({ kind, name, oldPublication }: Stream, reader: NodeId): string =>
-  kind === 'steady' ? steadyPublication(reader) : (oldPublication ?? temporaryPublication(name))
+/** The publication of a stream's rows. */
+export const publicationOf = ({ kind, name }: Stream, reader: NodeId): string =>
+  kind === 'steady' ? steadyPublication(reader) : temporaryPublication(name)
 
 /** An entry for `synchronous_standby_names` that shows which agent has written the setting. No standby has this name. */
 export const signatureOf = (node: NodeId): string => `meridian_of_${tagOf(node)}`

@@ -1,6 +1,5 @@
 import { keyOfHex, MeridianError } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { byStart, minus } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
@@ -9,6 +8,7 @@ import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
 import { fenceRowsOf, readFenceRows } from './fence/fence.ts'
 import type { FenceRow } from './fence/fence.ts'
 import { IS_RUNNING } from './fence/forced-sql.ts'
+import { assertNotTooOld } from './installation.ts'
 import { RETENTION_SLOT_SQL } from './names.ts'
 import { errorCountSql } from './sql/error-count.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
@@ -17,8 +17,6 @@ import { BOOT_ID_SQL, IS_UNJUDGED } from './sql/proof-sql.ts'
 import { OLDEST_WRITERS_SQL } from './sql/writer-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
-import { OLD_PUBLICATIONS, OLD_TERM } from './upgrade/old-sql.ts'
-import { assertConverted } from './upgrade/old-state.ts'
 
 // Reads a database's replication state in one query: its slots, subscriptions and publications, and Meridian's own records.
 // Each agent (the process that manages one database) polls its own database and those of the other regions, and plans its next steps
@@ -97,9 +95,8 @@ const TABLE_DIGESTS = `json_build_object(
               from named join pg_attribute on attrelid = named.oid and attnum > 0 and not attisdropped
               where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end)`
 
-/** `to_jsonb` reads a column that the schema of an earlier release lacks. */
 const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn",
-  to_jsonb(boot) -> 'ended_by_promotion' as "endedByPromotion", ${IS_UNJUDGED} as "isUnjudged" from meridian.boot`
+  ended_by_promotion as "endedByPromotion", ${IS_UNJUDGED} as "isUnjudged" from meridian.boot`
 
 /**
  * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the last version of the copies
@@ -107,8 +104,7 @@ const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn"
  * fingerprint of the catalog: `form` has the digests of the tables only if that is outdated.
  *
  * `listed` has the replicated tables, `parts` adds their partitions, and `streamed` has the tables that each subscription must
- * know: these and `meridian.signal`, which carries messages between databases. The parameters are SQL for the fields whose tables
- * the schema of an earlier release lacks.
+ * know: these and `meridian.signal`, which carries messages between databases.
  *
  * These fields need an explanation:
  *
@@ -136,15 +132,9 @@ const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn"
  *   tables.
  * - `unclaimed` has the keys that no shard has taken yet, in a database that was adopted with its data.
  *
- * `OLD_TERM` and `OLD_PUBLICATIONS` concern only the streams of release 0.4.0. Subtracting `'0/0'` turns an LSN into a number.
+ * Subtracting `'0/0'` turns an LSN into a number.
  */
-const stateSql = (
-  forced: string,
-  successors: string,
-  roles = 'null',
-  idsChecked = 'null',
-  hasUnseenIds = 'false',
-): string => `
+const STATE_SQL = `
 with recursive listed as (
   select c.oid, c.xmin, relnamespace, relname, tenant_column from meridian.listed_table join pg_class c on c.oid = relation
   where tenant_column is not null
@@ -183,10 +173,10 @@ select json_build_object(
   'standing', coalesce((select standing from meridian.boot where id = ${BOOT_ID_SQL}), 'unrecorded'),
   'lostWrites', (select to_jsonb(boot) -> 'lost_writes' from meridian.boot where id = ${BOOT_ID_SQL}),
   'boots', ${all(BOOTS)},
-  'successors', ${successors},
-  'roles', ${roles},
-  'idsChecked', ${idsChecked},
-  'hasUnseenIds', ${hasUnseenIds},
+  'successors', ${SUCCESSORS},
+  'roles', ${ROLES},
+  'idsChecked', ${IDS_CHECKED},
+  'hasUnseenIds', ${HAS_UNSEEN_IDS},
   'saved', ${all('select distinct shard, saved_at as at from meridian.lost where saved_at is not null')},
   'changes', ${all(`
     select encode(start_key, 'hex') as start, document, version,
@@ -198,8 +188,7 @@ select json_build_object(
   'streams', (select coalesce(json_agg(document order by name), '[]') from meridian.stream),
   'marks', ${all(`
     select term as id, n, wall_ms as "wallMs", boot, lsn, barrier, tables, columns, synchronous, level, freezes,
-      frozen_at as "frozenAt", handover, has_hole as "hasHole", compared,
-      ${OLD_TERM}
+      frozen_at as "frozenAt", handover, has_hole as "hasHole", compared
     from meridian.mark left join meridian.proof on id = term`)},
   'slots', ${all(`select * from slots where name <> ${RETENTION_SLOT_SQL}`)},
   'retentionSlot', (select to_json(slots) from slots where name = ${RETENTION_SLOT_SQL}),
@@ -220,27 +209,11 @@ select json_build_object(
     select pubname as name, case own when found then other else found end as version,
       array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1) = array(select oid from listed order by 1) as current
     from pg_publication p left join meridian.stamp on name = pubname, meridian.stamp_of(pubname) found
-    where pubname ~ '^meridian_([0-9a-f]{12}|all)$' and p.oid not in (select prpubid from ${OLD_PUBLICATIONS})`)},
+    where pubname ~ '^meridian_([0-9a-f]{12}|all)$'`)},
   'fenceVersion', (select version from meridian.fence),
-  'forced', ${forced},
+  'forced', ${FORCED},
   'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
-
-const STATE = { name: 'meridian state', text: stateSql(FORCED, SUCCESSORS, ROLES, IDS_CHECKED, HAS_UNSEEN_IDS) }
-const STATE_OF_0_6 = { name: 'meridian state of 0.6', text: stateSql(FORCED, 'json_build_array()') }
-const STATE_OF_0_5 = { name: 'meridian state of 0.5', text: stateSql('null', 'json_build_array()') }
-const upgraded = new WeakSet<Database>()
-
-/** During an upgrade, another database may still have the schema of an earlier release, which lacks some tables. */
-async function statementFor(db: Database): Promise<typeof STATE> {
-  const missing = await value<string>(
-    db,
-    `select min(name) from unnest('{forced,restore,role_record,successor}'::text[]) name where to_regclass('meridian.' || name) is null`,
-  )
-  if (missing) return missing === 'forced' ? STATE_OF_0_5 : STATE_OF_0_6
-  upgraded.add(db)
-  return STATE
-}
 
 const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
 
@@ -265,10 +238,10 @@ interface TableDigests extends Pick<Overview, 'tables' | 'columns' | 'hasGlobalR
 const cachedDigests = new WeakMap<Database, TableDigests>()
 
 async function read(db: Database, version: number): Promise<Reading> {
-  const statement = upgraded.has(db) ? STATE : await statementFor(db)
   const before = cachedDigests.get(db)
   const { rows } = await db.query<{ state: Omit<Reading, keyof TableDigests> & { form: TableDigests | null } }>({
-    ...statement,
+    name: 'meridian state',
+    text: STATE_SQL,
     values: [version, before?.fingerprint],
   })
   if (rows[0] === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')
@@ -313,8 +286,8 @@ function updated(before: Known, { changes, filters, writers, nowMs }: Reading): 
 export const observe = async (db: Database): Promise<DatabaseState> => (await readState(db)).state
 
 async function readState(db: Database): Promise<{ state: DatabaseState; fenceVersion: number }> {
-  // Refuses a database whose records are still those of release 0.4.0, because it would seem to have no copies.
-  if (!known.has(db)) await assertConverted(db)
+  // An older database could seem to have no copies.
+  if (!known.has(db)) await assertNotTooOld(db)
   const before = known.get(db) ?? { version: 0, copies: [], filters: [], writers: [], nowMs: 0 }
   const reading = await read(db, before.version)
   const after = updated(before, reading)

@@ -1,6 +1,7 @@
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName } from '../db/quoting.ts'
+import { MAY_READ_ORIGIN } from './sql/worker-restart-sql.ts'
 
 // Change data capture must not mistake Meridian's writes for the application's. For example, a former owner deletes a tenant's
 // rows and copies them again, and a consumer would delete them from its search index. So the agent writes under a replication
@@ -60,4 +61,14 @@ export async function withCopyOrigin<T>(db: Database, work: () => Promise<T>): P
   })
   await reset()
   return result
+}
+
+/**
+ * An SQL expression for the LSN up to which a subscription has applied. `oid` is SQL for the subscription's oid, after which its
+ * replication origin is named. Managed services grant one function or the other.
+ */
+export async function originProgressSql(db: Database, oid: string): Promise<string> {
+  return (await value(db, `select ${MAY_READ_ORIGIN.progress}`))
+    ? `pg_replication_origin_progress('pg_' || ${oid}, true)`
+    : `(select nullif(remote_lsn, '0/0') from pg_show_replication_origin_status() where external_id = 'pg_' || ${oid})`
 }

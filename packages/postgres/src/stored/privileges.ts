@@ -44,9 +44,6 @@ export const PUBLIC_RELATIONS = {
   'SELECT,INSERT,DELETE': 'replica_write',
 } as const
 
-/** The sequences of the fence of release 0.4.0, which stays in force until an agent converts it. */
-const OLD_SEQUENCES = 'layout_floor open until'
-
 /** Splits lists of names that are separated by white space. */
 export const namesIn = (...lists: readonly string[]): string[] => lists.flatMap((list) => list.trim().split(/\s+/))
 
@@ -66,7 +63,7 @@ const isIn = (name: string, ...lists: readonly string[]): string =>
 const OBJECTS = `select * from (
     select 'schema meridian', 'n', nspowner, nspacl, '{USAGE}'::text[] from pg_namespace where nspname = 'meridian'
     union all select case relkind when 'S' then 'sequence ' else 'table ' end || oid::regclass, case relkind when 'S' then 'S' else 'r' end,
-        relowner, relacl, case when ${isIn('relname', OLD_SEQUENCES)} then '{SELECT}'
+        relowner, relacl, case
         ${Object.entries(PUBLIC_RELATIONS)
           .map(([privileges, names]) => `when ${isIn('relname', names)} then '{${privileges}}'`)
           .join('\n        ')} else '{}'::text[] end

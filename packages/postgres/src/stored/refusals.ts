@@ -29,7 +29,7 @@ export const STORED_REFUSALS = {
   },
   'home-cannot-commit-mixed': {
     code: '0A000',
-    when: 'The home cannot commit its half of a mixed transaction. It is in synchronous mode, allows no prepared transactions, or has an older release.',
+    when: 'The home cannot commit its half of a mixed transaction. It is in synchronous mode, or allows no prepared transactions.',
     message: 'meridian: the home cannot commit global rows together with a tenant of another region',
     hint: '{remedy}',
     remedy: 'Remove the obstacle that the hint names, use two transactions, or move the tenant to the home.',

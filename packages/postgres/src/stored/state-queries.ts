@@ -17,7 +17,6 @@ import type {
   Subscription,
   Ownership,
 } from './state.ts'
-import { oldPosition } from './upgrade/old-position.ts'
 
 // Pure functions over the polled state of a database, with which its agent plans replication and reports on it.
 //
@@ -73,13 +72,6 @@ export const hasAgent = (state: Overview): boolean => state.nowMs - (ownMark(sta
 export const streamOf = (state: Overview, name: string): Stream | undefined =>
   state.streams.find((stream) => stream.name === name)
 
-/**
- * Whether the stream's source has a publication and a row filter for this stream alone, as for an initial copy. `oldPublication`
- * is set in a stream that release 0.4.0 has created.
- */
-export const hasOwnFilter = ({ kind, oldPublication }: Stream): boolean =>
-  kind !== 'steady' && oldPublication === undefined
-
 export const steadyFrom = (state: Overview, node: NodeId): Stream | undefined =>
   state.streams.find(({ kind, source }) => kind === 'steady' && source === node)
 
@@ -130,8 +122,6 @@ export function positionOf(state: Overview, copy: FilledCopy): Position {
   if (standsStill(copy) || copy.state === 'fetching' || copy.position.barrier !== undefined) return copy.position
   const mark = hasStream(copy) ? markOf(state, copy.stream) : ownMark(state)
   if (mark === undefined) return copy.position
-  // `oldTerm` is set only in a stream that release 0.4.0 has created.
-  if (mark.oldTerm && hasStream(copy)) return oldPosition(state, copy, mark)
   const { n, wallMs, boot, lsn } = mark
   return { ...copy.position, n, wallMs, boot, lsn }
 }

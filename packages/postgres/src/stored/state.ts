@@ -209,8 +209,6 @@ export interface Stream {
   readonly madeMs: number
   /** Whether the slot is to survive a failover of the source. */
   readonly failover: boolean
-  /** The stream's publication, if release 0.4.0 has created it. */
-  readonly oldPublication?: string
   /** The agent still copies the global rows. So there is a slot, but no subscription yet. */
   readonly isFilling?: true
 }
@@ -238,8 +236,6 @@ export interface Mark {
   readonly frozenAt: string | null
   /** The last handover of ranges from a temporary stream to the steady one: the temporary stream, and the `n` of that mark. */
   readonly handover: { readonly stream: string; readonly n: number } | null
-  /** Only in a stream of release 0.4.0, which serves one ownership and names no boot: its epoch, and whether it has ended. */
-  readonly oldTerm?: { readonly epoch: number; readonly ended: boolean } | null
   /** Set by the subscriber if the stream has skipped transactions after this mark. */
   readonly hasHole?: boolean | null
   /** Set by the subscriber: identifies the apply worker and the publication under which the rows were last compared. */
@@ -416,7 +412,7 @@ export interface Overview {
    */
   readonly lostWrites?: boolean | null
   readonly boots: readonly Boot[]
-  /** The owners that this database relied on when it deleted rows. The schema of 0.6.0 records none. */
+  /** The owners that this database relied on when it deleted rows. */
   readonly successors: readonly Successor[]
   /**
    * After a restore or a lossy promotion, the sequences must advance past the ids that other databases have from this one. These

@@ -1,12 +1,10 @@
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { BASE_LOCKS } from '../stored/fence/fence-sql.ts'
+import { AGENT_LOCK } from '../stored/fence/locks.ts'
 
 // Ensures that only one agent, the Meridian process that manages a database, is active for that database. A second
 // agent waits for an advisory lock, and takes over when the first one exits or stops pinging.
 
-/** The advisory lock that a running agent holds. */
-export const AGENT_LOCK = BASE_LOCKS + 2
 /** The `application_name` of an agent until it has the lock. */
 export const WAITING = 'meridian waiting agent'
 /** How often the active agent sends a query on the connection that holds the lock. */

@@ -25,7 +25,6 @@ import { isFrozenFor, isOpenFor, ownershipsOf } from './plan/owner.ts'
 import { furthestAhead } from './plan/restored.ts'
 import { peerState } from './plan/step.ts'
 import type { Assignment, Facts } from './plan/step.ts'
-import { upgradeObstacle } from './upgrade/old-streams.ts'
 
 // Translates the state of the database into the per-shard positions that the agent reports to the control plane.
 // Transfers, failovers and status commands decide by them. All functions are pure.
@@ -80,7 +79,6 @@ export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): S
     const position = withHiddenDebt(local, assignment, assignedPosition(reported, assignment))
     positions.set(assignment.shard, {
       ...position,
-      obstacle: position.obstacle ?? upgradeObstacle(reported, assignment),
       ...(globalRows && assignment.role === 'standby' && { globalRows }),
     })
   }

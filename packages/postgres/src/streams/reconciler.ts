@@ -10,6 +10,7 @@ import { Peer } from '../stored/peers.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import type { Obstacle } from './obstacles.ts'
 import { isCalledOff, mayBeCalledOff } from './plan/call-off.ts'
+import { plan } from './plan/plan.ts'
 import type { AgentLimits, Assignment, Facts, Step, Wait } from './plan/step.ts'
 import { confirmBoots } from './proof/still-held.ts'
 import { Schedule } from './schedule.ts'
@@ -19,7 +20,6 @@ import { isOutdatedPlan } from './steps/copies.ts'
 import { runSteps } from './steps/run-step.ts'
 import { PAUSING, warmUp } from './steps/warm-up.ts'
 import { StreamUpkeep } from './stream-upkeep.ts'
-import { planWithOldStreams } from './upgrade/old-plan.ts'
 
 /** The polling interval when nothing is awaited. */
 const AT_REST_MS = 500
@@ -220,9 +220,8 @@ export class Reconciler {
       if (assignments !== undefined) {
         const begunMs = clock.nowMs()
         this.#cancelObsolete(assignments)
-        // This is the planner, with corrections for subscriptions that release 0.4.0 has left.
         const facts = this.factsOf(local, assignments)
-        const planned = planWithOldStreams(facts)
+        const planned = plan(facts)
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
         // The end of a step wakes the loop, so only waits need fast polling. A delayed step (`afterMs`) counts as a wait if it

@@ -9,7 +9,8 @@ import type { ConnectOptions } from '../db/connection.ts'
 import { Connections, connectUntil, shared } from '../db/connections.ts'
 import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
 import { durably } from '../stored/durably.ts'
-import { readInstallation } from '../stored/installation.ts'
+import { AGENT_LOCK } from '../stored/fence/locks.ts'
+import { assertNotTooOld, readInstallation } from '../stored/installation.ts'
 import { MIXED_CHANNEL } from '../stored/mixed/protocol.ts'
 import { digestOf } from '../stored/names.ts'
 import { observeOwn, observeOwnAgain } from '../stored/observe.ts'
@@ -17,10 +18,9 @@ import { resumePauseSql } from '../stored/pause.ts'
 import { OWN_MARK } from '../stored/sql/mark-sql.ts'
 import { COPIES_CHANNEL } from '../stored/sql/receiver-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
-import { AGENT_LOCK, PING_EVERY_MS, takeAgentLock, WAITING } from './agent-lock.ts'
+import { PING_EVERY_MS, takeAgentLock, WAITING } from './agent-lock.ts'
 import { recordBoot } from './proof/boots.ts'
 import type { Sighting } from './proof/sighting.ts'
-import { convert } from './upgrade/convert.ts'
 
 const APPLICATION = 'meridian agent'
 const ANSWER_MS_MAX = 5_000
@@ -132,6 +132,8 @@ export class Session {
     })
     if (await value<boolean>(control, 'select pg_is_in_recovery()'))
       throw databaseDown('the database is a standby. Name all members of its cluster in the URL')
+    // This comes before the lock, by which `install` recognizes an old agent.
+    await assertNotTooOld(control)
     await admit?.(control)
     await control.query(`set idle_session_timeout = '${SILENCE_MAX}'`)
     await takeAgentLock(control, onWait)
@@ -152,9 +154,8 @@ export class Session {
       throw new MeridianError('CONFIG_INVALID', `this database belongs to the agent ${stored?.node}, not to ${node}`)
     // Meridian keeps the right to write in unlogged sequences, which a promotion can leave unreadable. This recreates such ones.
     await control.query(REPAIR_SEQUENCES)
-    // Create the heartbeat row (mark), upgrade an old release's records, and record this start of the server.
+    // Create the heartbeat row (mark), and record this start of the server.
     await control.query(OWN_MARK)
-    await convert(control, node)
     await recordBoot(control, sighting)
     // These are the channels of `onNews` and `onMixedRequest`.
     await control.query(`listen ${COPIES_CHANNEL}; listen ${MIXED_CHANNEL}`)

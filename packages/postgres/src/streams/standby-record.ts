@@ -3,7 +3,7 @@ import { SynchronousServiceDefinition } from '@meridian/protocol'
 import type { SynchronousRecord } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
-import { isMeridianError, nodeId } from '@meridian/topology'
+import { nodeId } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import type { Recorded } from './plan/step.ts'
 
@@ -15,7 +15,6 @@ import type { Recorded } from './plan/step.ts'
 
 const ANSWER_MS_MAX = 5_000
 const STATES = ['not-kept', 'none', 'alone', 'in-step'] as const
-const NOT_KEPT: SynchronousRecord = { state: 'not-kept', standby: '', revision: 0n }
 
 /** What the running agent knows of its record. This class does no I/O. */
 export class KnownRecord {
@@ -70,12 +69,6 @@ export class StandbyRecord extends KnownRecord {
     call: (client: Client) => Promise<{ record: SynchronousRecord | undefined }>,
   ): Promise<SynchronousRecord | undefined> {
     const api = this.#api
-    try {
-      return (await api.ask(() => call(clientOf(SynchronousServiceDefinition, this.#pool.channel(api.address))))).record
-    } catch (error) {
-      // A server of 0.5.0 lacks this service. While one runs, the cluster version is below 6, so no record is kept.
-      if (isMeridianError(error, 'VERSION_MISMATCH')) return NOT_KEPT
-      throw error
-    }
+    return (await api.ask(() => call(clientOf(SynchronousServiceDefinition, this.#pool.channel(api.address))))).record
   }
 }

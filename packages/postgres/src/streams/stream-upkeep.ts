@@ -10,7 +10,6 @@ import { HAS_STREAM_FUNCTIONS } from '../db/stream-login-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { pinStreamSettings } from '../stored/stream-settings.ts'
 import { reconnect } from './steps/subscriptions.ts'
-import { isOldStream } from './upgrade/old-streams.ts'
 
 const PASSWORD_EVERY_MS = 1_000
 const SETTINGS_EVERY_MS = 5_000
@@ -80,8 +79,7 @@ export class StreamUpkeep {
     if (this.#passwords.get(node) === password) return
     this.#passwords.delete(node)
     const { streams: all, major } = await observe()
-    // A new connection string restarts the apply worker. A stream made by 0.4.0 gets one only when it has no worker.
-    const streams = all.filter((stream) => stream.source === node && !isOldStream(stream))
+    const streams = all.filter((stream) => stream.source === node)
     // The password file may change before the role's password does. That must not break a running subscription.
     if (streams.length > 0 && !(await logsIn(address, signal))) return
     for (const { name } of streams)

@@ -19,12 +19,12 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   id_sequences image_query image_sql index_keys index_shape insert_claim is_sound is_source is_upsert
   keep_barrier key_condition keys_to_tenants
   lacking_readers leave_update_of list_sources log_changed_keys look_for_changes
-  mark_cascade may_be_refused may_change_claim merge_claim missing_claim_triggers
+  mark_cascade may_be_refused may_change_claim merge_claim
   name_mixed names_of net_changes next_mark next_of next_version note_closed note_copy_writer note_due_references note_duplicate_handling note_restart note_unclaimed
   only_agent open_request outdated_claim_copies outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
   raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents retry_duplicate
-  schedule_check seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
+  schedule_check seal_request send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
   table_states take_packet take_pending_claims tell_ids tenant_of_absent_parent tenant_of_parent timeline try_cascade
   unseen update_coverage

@@ -3,7 +3,7 @@ import { replaceFile } from '@meridian/deploy'
 import type { ProxyPlace } from '@meridian/deploy'
 import { readFileUpTo, systemClock, unlessAborted } from '@meridian/loop'
 import type { DutyReport, SideDuty } from '@meridian/loop'
-import { findInstallation, withDatabase } from '@meridian/postgres'
+import { findInstallation, tooOld, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
 import { Users } from '@meridian/postgres-proxy'
 import type { ServedKeyspace } from '@meridian/postgres-proxy'
@@ -91,6 +91,7 @@ export async function learnKeyspace(
     })
     if (found === undefined)
       throw new MeridianError('UNAVAILABLE', 'the database has no fence; run: meridian postgres install')
+    if ('isTooOld' in found) throw tooOld()
     return stored.parse(found)
   }
   for (;;) {

@@ -102,11 +102,9 @@ export class SharedPort implements Disposable {
   /** The kernel refuses most strangers, but would share the port with a program of the same user that sets SO_REUSEPORT too. */
   async #isHeldByStranger(): Promise<boolean> {
     const { host, port } = splitHostPort(this.#address)
-    // During an upgrade, a process of 0.7.0 may have the port. Its socket is abstract, so nothing is ever sent there.
-    const former = Array.from({ length: PROXY_PROCESSES_MAX }, (_, at) => `\0meridian-proxy/${this.#address}/${at + 1}`)
     for (let looks = 1; await tcpOpen(dialHost(host), port); looks++) {
       // A process opens its Unix socket before the port, and closes it after the port.
-      if ((await Promise.all([...this.#siblingPaths, ...former].map(isListening))).includes(true)) return false
+      if ((await Promise.all(this.#siblingPaths.map(isListening))).includes(true)) return false
       if (looks === STRANGER_LOOKS.times) return true
       await systemClock.sleep(STRANGER_LOOKS.everyMs)
     }

@@ -2,6 +2,7 @@
 // check, and then installs the fence: triggers that refuse writes to tenants that a database does not own. A database that has
 // rows is "adopted": it goes on accepting all writes until the cluster has assigned its tenants.
 import {
+  assertUpgradable,
   check,
   CLAIMS_ON,
   hasDdlGuard,
@@ -69,6 +70,7 @@ export async function runInstall(
   const { dryRun = false } = options
   const file = await loadTables(options.tables)
   await withDatabases(context, named, options, async (databases, addresses) => {
+    for (const db of databases.values()) await assertUpgradable(db)
     const trial = trialOf(context, options, addresses)
     const { tables, databases: checked, streamsTried } = await check([...databases.values()], file, trial)
     const reports = reportsOf(databases, checked)

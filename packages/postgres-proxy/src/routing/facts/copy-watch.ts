@@ -100,17 +100,6 @@ export interface Receipt {
 /** The most receipts that are awaited at one time. The oldest are dropped. */
 const EXPECTED_MAX = 1024
 const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity, globalAtMs: -Infinity }
-/** The view of a database whose Meridian schema is too old to report on its copy. */
-const UNCHECKED: CopyView = {
-  ...NEVER,
-  isOn: false,
-  state: 'owner',
-  isUnread: true,
-  receipts: {},
-  polledAtMs: Infinity,
-  completeAtMs: Infinity,
-  globalAtMs: Infinity,
-}
 
 /** Whether the copy is complete and recent enough for a statement at `nowMs`. */
 export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
@@ -205,8 +194,8 @@ export class CopyWatch {
   /** When the last receipt came. */
   #expectedAtMs = -Infinity
   #isQuickPollDue = false
-  /** The database is known to have the polling function. */
-  #isInstalled = false
+  /** The monitoring connection has sent its first poll, and has not ended. */
+  #isPolling = false
   /** How many statements `countUnchecked` has counted since the last poll. */
   #unchecked = 0
   /** A commit has begun to wait for this copy since the last poll. The next poll tells the database so. */
@@ -238,23 +227,18 @@ export class CopyWatch {
     return isKnown ? this.#fingerprint : undefined
   }
 
-  /** Sends the periodic poll. Until the database is known to have the polling function, it asks for that first. */
+  /** Sends the periodic poll. */
   renew(): void {
     const isDue = systemClock.nowMs() - (this.#fingerprint?.atMs ?? -Infinity) > FINGERPRINT.everyMs
-    if (this.#isInstalled) return this.#poll(isDue)
-    this.#ask(COPY_LEASE.isInstalledSql, ([answer]) => {
-      if (answer === 'f' && isDue) this.#readFingerprint()
-      if (answer === 'f') return this.#publish(UNCHECKED)
-      this.#isInstalled = true
-      this.#poll(true)
-    })
+    this.#poll(isDue || !this.#isPolling)
+    this.#isPolling = true
   }
 
   /** Lets the next polls look for this receipt. */
   expect(receipt: Receipt): void {
     this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipt].toSorted((a, b) => a.atMs - b.atMs)
     this.#expectedAtMs = systemClock.nowMs()
-    if (this.#isInstalled) this.#poll(false)
+    if (this.#isPolling) this.#poll(false)
     for (const wake of this.#listeners) wake()
   }
 
@@ -282,7 +266,7 @@ export class CopyWatch {
   /** Invalidates the view, because the monitoring connection has ended. */
   end(): void {
     this.era.isOver = true
-    this.#isInstalled = false
+    this.#isPolling = false
     this.view = undefined
     this.#expected = []
   }
@@ -295,7 +279,7 @@ export class CopyWatch {
   next(who: 'reader' | 'writer', sinceMs: number, ms: number, signal: AbortSignal): Promise<void> {
     const isDue = this.#askedAtMs < sinceMs || systemClock.nowMs() - this.#askedAtMs >= COPY_EVERY_MS
     this.#hasWriter ||= who === 'writer'
-    if (this.#isInstalled && isDue) this.#poll(this.#needsFingerprint)
+    if (this.#isPolling && isDue) this.#poll(this.#needsFingerprint)
     else if (this.#needsFingerprint && isDue) this.#readFingerprint()
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -354,7 +338,7 @@ export class CopyWatch {
     this.#isQuickPollDue = true
     setTimeout(() => {
       this.#isQuickPollDue = false
-      if (this.#isInstalled) this.#poll(false)
+      if (this.#isPolling) this.#poll(false)
     }, FIRST_POLLS_EVERY_MS).unref()
   }
 

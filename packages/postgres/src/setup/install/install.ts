@@ -17,7 +17,6 @@ import {
   TRUNCATE_TRIGGER,
   truncateTriggerSql,
 } from '../../stored/fence/fence-sql.ts'
-import { TENANT_TRIGGERS } from '../../stored/fence/tenant-change-sql.ts'
 import { deleteTriggerSql, hasGlobalRows, SKIP_TRIGGER } from '../../stored/global/global-triggers.ts'
 import { findInstallation, SCHEMA_VERSION } from '../../stored/installation.ts'
 import { GRANTS_SQL, PRIVILEGES_SQL } from '../../stored/privileges.ts'
@@ -27,6 +26,8 @@ import { GUARD_TRIGGERS, guardTriggerSql } from '../../stored/sql/guard-sql.ts'
 import { recordDirectorySql } from '../../stored/sql/kind-sql.ts'
 import { MISSING_GUARDS, TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import { childPlans } from '../children/child-steps.ts'
+import { DROP_OLD_FUNCTIONS, MIGRATE_FENCE, MIGRATE_REQUESTS, migrationSteps } from '../migrate/migrate.ts'
+import { hasOldTriggers } from '../migrate/old-triggers.ts'
 import { MIGRATE_READ_CHECKS } from '../migrate/read-checks.ts'
 import { ddlGuardStep } from './ddl-guard.ts'
 import { DUMP_RIGHTS_SQL } from './dump-rights.ts'
@@ -118,12 +119,15 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     title,
     sql: [...(asOwner ? [asOwner] : []), ...sql].join('\n'),
   })
+  const migration = before?.isOutdated ? await migrationSteps(db) : undefined
   // An upgrade takes two transactions. A running agent waits for the fence's tables while it has locks on its own tables,
   // so one transaction would seldom get the locks on both. Only its last step revokes privileges, which old triggers may need.
-  const steps = before?.isOutdated
+  const steps = migration
     ? [
-        step('upgrade the fence', fenceSql(keyType), GRANTS_SQL),
-        step('upgrade the schema meridian', agentSql(keyType), GRANTS_SQL),
+        ...migration.first,
+        step('upgrade the fence', fenceSql(keyType), MIGRATE_FENCE, GRANTS_SQL),
+        step('upgrade the schema meridian', DROP_OLD_FUNCTIONS, agentSql(keyType), MIGRATE_REQUESTS, GRANTS_SQL),
+        ...migration.last,
         step('switch the read checks on', MIGRATE_READ_CHECKS),
         TABLE_GUARDS_STEP,
       ]
@@ -224,14 +228,11 @@ async function missingTriggerSql(
   const present = parts[0]?.triggers ?? []
   // The tenant column has become nullable since the triggers were created, so they must now admit global rows.
   const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
-  // Two triggers handle an update that changes a row's tenant. A table with only one of them was fenced by release 0.5.0.
-  const isOld = TENANT_TRIGGERS.filter((name) => present.includes(name)).length === 1
-  // The triggers of release 0.6.0 cast an integer to bigint. They are recognized by their call of `meridian.admit`.
-  const hasNeedlessCast = isInteger && parts[0]?.callsAdmit === true
-  // In any of these cases, replace the fence's row triggers, the guard triggers, and the one that lets an UPDATE or DELETE skip
-  // other regions' rows (`SKIP_TRIGGER`).
+  const isOutdated = lacksGlobal || (await hasOldTriggers(db, table, present, isInteger))
+  // Replace the fence's row triggers, the guard triggers, and the one that lets an UPDATE or DELETE skip other regions' rows
+  // (`SKIP_TRIGGER`).
   const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, SKIP_TRIGGER].filter(
-    (name) => (lacksGlobal || isOld || hasNeedlessCast) && present.includes(name),
+    (name) => isOutdated && present.includes(name),
   )
   const currentTriggers = present.filter((name) => !outdated.includes(name))
   return [
@@ -249,18 +250,16 @@ async function missingTriggerSql(
 
 /**
  * Reads the table, and then its partitions at all levels, each with the names of its triggers. `admitsGlobal` means that the
- * triggers handle rows without a tenant, and `callsAdmit` that a trigger's WHEN condition calls `meridian.admit`.
+ * triggers handle rows without a tenant.
  */
 function partsOf(
   db: Database,
   table: QualifiedName,
-): Promise<(QualifiedName & { triggers: string[]; admitsGlobal: boolean; callsAdmit: boolean })[]> {
+): Promise<(QualifiedName & { triggers: string[]; admitsGlobal: boolean })[]> {
   return rows(
     db,
     `select n.nspname as schema, c.relname as name, array(select tgname::text from pg_trigger where tgrelid = c.oid) as triggers,
-       exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.at_global_commit')) as "admitsGlobal",
-       exists (select from pg_trigger t join pg_depend on classid = 'pg_trigger'::regclass and objid = t.oid
-         where tgrelid = c.oid and refclassid = 'pg_proc'::regclass and refobjid = to_regproc('meridian.admit')) as "callsAdmit"
+       exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.at_global_commit')) as "admitsGlobal"
      from pg_class c join pg_namespace n on n.oid = c.relnamespace
      where c.oid = to_regclass($1) or c.oid in (select relid from pg_partition_tree(to_regclass($1)))
      order by c.oid <> to_regclass($1), 1, 2`,

@@ -18,8 +18,8 @@ import { removeStreams } from '../../stored/remove-streams.ts'
 import { DROP_END_BLOCKER } from '../../stored/sql/blocker-sql.ts'
 import { ORIGINAL_NAME } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
-import { OLD_OBJECTS } from '../../stored/upgrade/old-sql.ts'
 import { childRemovalSteps } from '../children/removal-steps.ts'
+import { isOldObject } from '../migrate/migrate.ts'
 import { findAgentLogin, removeAgentLoginSql } from '../leave/agent-login.ts'
 import { DROP_DDL_GUARD } from './ddl-guard.ts'
 import { runSteps } from './steps.ts'
@@ -33,7 +33,7 @@ import type { Step, StepOptions } from './steps.ts'
 /** How long `pg_terminate_backend` waits for each session of the agent to end. */
 const AGENT_END_MS = 5_000
 /** Matches the names of the sequences in which the fence keeps its state, such as which ranges of tenants are open for writes. */
-const FENCE_SEQUENCE = /^((open|until|lease)_\d+|layout_floor)$/
+const FENCE_SEQUENCE = /^lease_\d+$/
 
 /**
  * Returns the reasons not to uninstall, which `--force` overrides: the database still has streams, has rows that it does not
@@ -168,12 +168,11 @@ async function dropSchema(db: Database): Promise<Step> {
      union all select 'function', ${ORIGINAL_NAME}, oid::regprocedure::text from pg_proc where pronamespace = 'meridian'::regnamespace
      order by 3`,
   )
-  // `OLD_OBJECTS` has the names of the objects that only earlier releases have created.
   const drop = (kind: string, which: (name: string) => boolean = () => true): string[] => {
     const ids = objects.filter(
       (each) =>
         each.kind === kind &&
-        (ours.has(each.name) || OLD_OBJECTS.has(each.name) || FENCE_SEQUENCE.test(each.name)) &&
+        (ours.has(each.name) || isOldObject(each.name) || FENCE_SEQUENCE.test(each.name)) &&
         which(each.name),
     )
     return ids.length === 0 ? [] : [`drop ${kind} ${ids.map(({ id }) => id).join(', ')};`]

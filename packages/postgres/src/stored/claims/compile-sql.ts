@@ -1,6 +1,6 @@
 import { quoteText } from '../../db/quoting.ts'
 import { BASE_LOCKS } from '../fence/locks.ts'
-import { indexNamed } from './index-sql.ts'
+import { indexNamed, IS_CLAIM_TRIGGER, runs } from './index-sql.ts'
 import { keyOf, SAME_TEXT } from './unique-index-sql.ts'
 
 // Speeds up the trigger that writes claims (`trigger-sql.ts`). A claim is a row of `meridian.claim` that reserves a unique
@@ -32,13 +32,6 @@ export const COMPILED_MARK = '-- A copy has its compiled part here.'
 
 /** Both keys of the advisory lock that serializes writing the copies. Meridian counts its first keys from `BASE_LOCKS`. */
 const COMPILE_LOCK = `${BASE_LOCKS - 6}, 2`
-
-/** A condition on `pg_trigger`: the trigger runs a function of Meridian whose name has this prefix. */
-const runs = (prefix: string): string =>
-  `exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, '${prefix}'))`
-
-/** A condition on `pg_trigger`: the trigger runs `meridian.claim_row` or a copy. */
-export const IS_CLAIM_TRIGGER = runs('claim_row')
 
 /** A query for the tables with a claimed index whose trigger is missing, or runs no copy. */
 export const UNCOMPILED_TABLES = `select nspname as schema, relname as name from pg_class c join pg_namespace n on n.oid = relnamespace

@@ -1,6 +1,6 @@
 import { MIGRATION_PAUSES } from '../sql/migration-sql.ts'
 import { HASH_KEY } from './claim-sql.ts'
-import { IS_CLAIM_TRIGGER } from './compile-sql.ts'
+import { IS_CLAIM_TRIGGER } from './index-sql.ts'
 
 // The query with which the agent (the process that manages a database) polls whether claims need a repair. A claim is a row of
 // `meridian.claim` that reserves a unique value, such as a slug, for one tenant in all regions. Claims commit in the home (the

@@ -14,6 +14,13 @@ import { LISTED_TABLES, SAME_TEXT, spanningIndexesSql } from './unique-index-sql
 export const indexNamed = (name: string): string =>
   `to_regclass(case cardinality(parse_ident(${name})) when 1 then 'public.' else '' end || ${name})`
 
+/** A condition on `pg_trigger`: the trigger runs a function of Meridian whose name has this prefix. */
+export const runs = (prefix: string): string =>
+  `exists (select from pg_proc f where f.oid = tgfoid and pronamespace = 'meridian'::regnamespace and starts_with(proname::text, '${prefix}'))`
+
+/** A condition on `pg_trigger`: the trigger runs `meridian.claim_row` or a copy. */
+export const IS_CLAIM_TRIGGER = runs('claim_row')
+
 /**
  * The tables and functions that say which indexes are claimed. The script is idempotent.
  *
@@ -65,7 +72,7 @@ begin
 end $$;
 ${EXEMPTION_SQL}
 -- Brings meridian.claimed_index up to date. Returns the statement for each table that still lacks its trigger.
-create or replace function meridian.refresh_claimed() returns table (schema name, name name, statement text) language plpgsql ${SAME_TEXT} as $$
+create or replace function meridian.refresh_claimed() returns table (schema name, name name) language plpgsql ${SAME_TEXT} as $$
 #variable_conflict use_column
 begin
   perform meridian.follow_exemptions();
@@ -81,7 +88,9 @@ begin
   insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
     on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
   perform meridian.compile_claims();
-  return query select * from meridian.missing_claim_triggers();
+  return query select nspname, relname from pg_class c join pg_namespace n on n.oid = relnamespace
+    where c.oid in (select relation from meridian.claimed_index)
+      and not exists (select from pg_trigger where tgrelid = c.oid and ${IS_CLAIM_TRIGGER}) order by 1, 2;
 end $$;
 `
 

@@ -2,16 +2,8 @@ import type { KeyType } from '../../db/keys.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
 import { IS_TENTATIVE } from '../mixed/protocol.ts'
 import { RUNS_IN_EVERY_DATABASE } from '../setting-values.ts'
-import {
-  CLAIM_COMPILE_SQL,
-  CLAIM_TRIGGER,
-  COMPILED_MARK,
-  IS_CLAIM_TRIGGER,
-  ROW_OPTIONS,
-  VALUES_OPTIONS,
-} from './compile-sql.ts'
+import { CLAIM_COMPILE_SQL, COMPILED_MARK, ROW_OPTIONS, VALUES_OPTIONS } from './compile-sql.ts'
 import { indexNamed } from './index-sql.ts'
-import { SAME_TEXT } from './unique-index-sql.ts'
 
 // The row trigger that finds the unique values which a write has taken or freed, and updates their claims. A claim is a row of
 // `meridian.claim` that reserves a unique value, such as a slug, for one tenant in all regions. The
@@ -135,13 +127,4 @@ begin
   return null;
 end $$;
 ${CLAIM_COMPILE_SQL}
--- The statement for each table with a claimed index that still lacks its trigger. Agents of 0.7.0 run it, and know no copies of claim_row.
-create or replace function meridian.missing_claim_triggers() returns table (schema name, name name, statement text) language plpgsql ${SAME_TEXT} as $$
-#variable_conflict use_column
-begin
-  return query select nspname, relname, format('create or replace trigger "${CLAIM_TRIGGER}" after insert or update or delete on %s
-      for each row execute function meridian.claim_row()', c.oid::regclass)
-    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
-      and not exists (select from pg_trigger where tgrelid = c.oid and ${IS_CLAIM_TRIGGER}) order by 1, 2;
-end $$;
 `

@@ -63,7 +63,7 @@ describe.each(findPostgres())('the trigger of claims on PostgreSQL $major', (pro
     return { database, db, app, owner: await database.session('meridian') }
   }
 
-  it('stays within its budgets, and replaces the trigger that an agent of 0.7.0 creates', async () => {
+  it('stays within its budgets, and replaces the trigger that 0.7.0 has created', async () => {
     const { database, db } = await installed('budgets', TABLE.replace('tenant int', 'tenant bigint'))
     const shard = { id: parseShardId('1.0'), range: EVERY_KEY, token: token(1, 1) }
     await openShards(db, [shard], () => 3_600_000)
@@ -83,7 +83,8 @@ describe.each(findPostgres())('the trigger of claims on PostgreSQL $major', (pro
     const update = 'update t set n = 1, v = v'
     const fenced = { insert: await costOf(insert), otherColumn: await costOf(update) }
     expect(fenced.insert.plans).toBe(1)
-    await db.query((await value<string>(db, 'select statement from meridian.refresh_claimed()')) ?? '')
+    await db.query(`select from meridian.refresh_claimed();
+      create trigger "Meridian_claim" after insert or update or delete on public.t for each row execute function meridian.claim_row()`)
     await wrongClaims(db)
     expect(await isCompiled(app, insert)).toBe(false)
     await refreshClaimed(db)

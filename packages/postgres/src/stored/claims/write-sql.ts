@@ -2,7 +2,6 @@ import type { KeyType } from '../../db/keys.ts'
 import { IS_TENTATIVE, PLAN_ONCE, TENTATIVE } from '../mixed/protocol.ts'
 import { raiseSql } from '../refusals.ts'
 import { WITHDRAWN } from '../setting-values.ts'
-import { HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
 import { indexNamed } from './index-sql.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 
@@ -60,8 +59,6 @@ const IS_SERIALIZABLE = `current_setting('transaction_isolation') = 'serializabl
  *   has an empty {@link PENDING}, has run RESET ALL. Its earlier pending claims cannot be found, so it is refused.
  * - `note_duplicate_handling` records whether the write might have survived a duplicate, as with ON CONFLICT. Such an
  *   application expects no 23505, so it gets the retryable 40001 if the home finds a duplicate at the commit.
- * - `HAS_OLD_AGENT`: during an upgrade, the process that sends the changes to the home is still of release 0.7.0. Changes then
- *   name no writers, so the home compares stamps.
  *
  * `take_pending_claims` sends an old image only if the home has a use for it:
  *
@@ -155,7 +152,7 @@ begin
       else jsonb_insert(old_image, '{writers,0}', to_jsonb(writer::text)) end
     where ctid = place and hash = hashed and xact = pg_current_xact_id() returning ctid, xmin into place, written_by;
   if not found then
-    is_merged := is_merged and not ${HAS_OLD_AGENT} and exists (select from pg_index where indexrelid = ${indexNamed('claimed_index')} and indimmediate);
+    is_merged := is_merged and exists (select from pg_index where indexrelid = ${indexNamed('claimed_index')} and indimmediate);
     select ${image('index_name', 'hash', 'tenant', 'stamp')}, tenant into present, claimant
       from meridian.claim where index_name = claimed_index and hash = hashed;
     if present is not null and meridian.may_change_claim(claimant, writer) then

@@ -56,8 +56,8 @@ export const CALM_STEP_MS = 100_000_000
 export const CALM = `pg_sequence_last_value('meridian.calm')`
 export const NOW_MS = `date_part('epoch', clock_timestamp()) * 1000`
 
-/** SQL: the fence is calm for the version in the first entry of `held`. An entry with a colon is from release 0.4.0, and never calm. */
-const IS_CALM = `${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%'`
+/** SQL: the fence is calm for the version in the first entry of `held`. */
+const IS_CALM = `${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS}`
 
 const REGROUPED = `pg_sequence_last_value('meridian.regrouped')`
 export const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatable read', 'serializable')`
@@ -241,22 +241,17 @@ begin
   if current_setting('meridian.gates', true) = '' then ${CHECK_BY_LOCKS}
   end if;
   foreach entry in array string_to_array(ltrim(coalesce(current_setting('meridian.gates', true), '')), ' ') loop
-    if strpos(entry, ':') > 0 then
-      -- This entry was made by the fence of 0.4.0.
-      doubted := split_part(entry, ':', 2);
-    else
-      -- Read the lease first: it may be renewed for other shards as soon as this shard has left its group.
-      until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
-      seen := split_part(entry, '/', 3);
-      is_unsure := ${REGROUPED} > seen;
-      if is_unsure then
-        until_ms := meridian.lease_end(${EARLIEST});
-        is_unsure := (until_ms > ${NOW_MS}) is not true;
-      end if;
-      doubted := case when is_unsure or seen < greatest(pg_sequence_last_value('meridian.revoked'),
-          case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
-        then split_part(entry, '/', 1) end;
+    -- Read the lease first: it may be renewed for other shards as soon as this shard has left its group.
+    until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
+    seen := split_part(entry, '/', 3);
+    is_unsure := ${REGROUPED} > seen;
+    if is_unsure then
+      until_ms := meridian.lease_end(${EARLIEST});
+      is_unsure := (until_ms > ${NOW_MS}) is not true;
     end if;
+    doubted := case when is_unsure or seen < greatest(pg_sequence_last_value('meridian.revoked'),
+        case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
+      then split_part(entry, '/', 1) end;
     if doubted is not null then
       select lease, meridian.lease_end(lease) into its_lease, until_ms from meridian.shard where opening = doubted;
       perform from meridian.shard where opening = doubted and lease = its_lease and state <> 'closed'
@@ -312,8 +307,6 @@ end $$;`,
  * The entry points of the fence. `admit` is the general version, which `compile.ts` later replaces with a faster one. `gauge`
  * reads a shard's state for the agent, and for `open_token`, which tells a proxy whether a tenant may be written now. Its
  * parameter is the column `meridian.shard.gate`, a number of the shard that is unrelated to the entries of `meridian.gates`.
- *
- * Release 0.4.0 has functions with the same names. So an upgrade runs this script only once no agent of that release can need them.
  *
  * `at_commit` has the same steps as `at_global_commit`, without those for global rows. `check_relocated` refuses a transaction
  * that a proxy has routed here from another region, if it has used unreplicated tables or advisory locks.

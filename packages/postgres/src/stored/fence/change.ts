@@ -1,7 +1,5 @@
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { convertFenceSql, SHUT_OLD } from '../upgrade/old-fence.ts'
-import { entrancesSql } from './admit-sql.ts'
 import { NOTE_START } from './endless.ts'
 import { EARLIEST, LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
@@ -34,7 +32,7 @@ export async function changing<T>(db: Database, work: (fence: FenceMirror) => Pr
   try {
     // `fence_changes` is volatile, so it takes its snapshot after the lock has been granted.
     const fence = await readChanges(db, ` from pg_advisory_lock(${CHANGE_LOCK})`)
-    return await work(fence.isOld || Object.values(fence.leases).includes(null) ? await prepare(db, fence) : fence)
+    return await work(Object.values(fence.leases).includes(null) ? await prepare(db, fence) : fence)
   } finally {
     // A broken connection has lost the lock.
     await db.query(`select pg_advisory_unlock(${CHANGE_LOCK})`).catch(() => {})
@@ -85,15 +83,11 @@ export const clearEndedLeasesSql = (to: 'zero' | 'empty'): string => `
   select setval('meridian.lease_' || n, 0, ${to === 'zero'}) from generate_series(${EARLIEST}, ${LEASES}) n where meridian.lease_end(n) is null;
   ${NOTE_START};`
 
-/**
- * Converts a fence of 0.4.0, and closes the shards whose leases a crash or a restart has ended, so that their sequences can be
- * used again.
- */
+/** Closes the shards whose leases a crash or a restart has ended, so that their sequences can be used again. */
 async function prepare(db: Database, fence: FenceMirror): Promise<FenceMirror> {
   const version = fence.version + 1
-  const convert = fence.isOld ? convertFenceSql(fence) + entrancesSql(fence.keyType) : ''
-  await db.query(`${versionSql(version, fence.shards.length > 0 ? ['narrowed', 'revoked'] : [])} ${convert}
+  await db.query(`${versionSql(version, fence.shards.length > 0 ? ['narrowed', 'revoked'] : [])}
     update meridian.shard set state = 'closed', version = ${version} where state <> 'closed' and meridian.lease_end(lease) is null`)
-  await db.query(`${SHUT_OLD} ${clearEndedLeasesSql('zero')}`)
+  await db.query(clearEndedLeasesSql('zero'))
   return readFence(db)
 }

@@ -73,7 +73,7 @@ export { BASE_LOCKS } from './locks.ts'
  *   tenants, global rows and changes of a row's tenant (`lookUpSql` to `UPDATE_OF_SQL`), and the functions that poll the shards
  *   (`CHANGES_SQL`, `WATCH_SQL`).
  * - `entrancesSql` defines the general `admit`, which replaces a version that was generated for the present shards
- *   (`is_compiled`). It is skipped while a fence of release 0.4.0 is in force (`is_old`), which has functions of the same names.
+ *   (`is_compiled`).
  */
 export function fenceSql(type: KeyType): string {
   const exact = exactly(type)
@@ -109,14 +109,12 @@ create table if not exists meridian.fence (
   single boolean primary key default true check (single),
   version integer not null default 1,
   changed_ms bigint not null default 0,
-  is_compiled boolean not null default false,
-  -- True while the fence still works as in 0.4.0. The first agent of a later release converts it.
-  is_old boolean not null
+  is_compiled boolean not null default false
 );
 create table if not exists meridian.removed_shards (version integer primary key, openings bigint[] not null);
 do $$ begin
   if exists (select from meridian.fence) then return; end if;
-  insert into meridian.fence (is_old) select exists (select from meridian.installation);
+  insert into meridian.fence default values;
   -- version is the fence version that last changed the row, and shut is the one at which it stopped being open.
   alter table meridian.shard add state text not null default 'closed', add lease integer, add version integer, add shut integer;
   create index on meridian.shard (low${exact});
@@ -157,11 +155,8 @@ ${tenantChangeSql(type)}${withholdSql(type)}${UPDATE_OF_SQL}
 ${CHANGES_SQL}
 ${WATCH_SQL}
 
-do $entrances$ begin
-if exists (select from meridian.fence, meridian.installation where is_old and complete) then return; end if;
 update meridian.fence set is_compiled = false;
 ${entrancesSql(type)}
-end $entrances$;
 ${admitCopiesSql(type)}
 
 create or replace function meridian.forbid() returns trigger language plpgsql as $$

@@ -77,7 +77,7 @@ const fenceRows = new WeakMap<readonly ShardRow[], readonly FenceRow[]>()
  * none.
  */
 export async function readFenceRows(db: Database): Promise<readonly FenceRow[]> {
-  return fenceRowsOf(await readConverted(db))
+  return fenceRowsOf(await readFence(db))
 }
 
 /** Returns the same array for as long as no shard changes. */
@@ -217,7 +217,7 @@ export async function freezeShard(db: Database, id: ShardId, options: DrainOptio
  * @throws MeridianError RANGE_BUSY also if one is gone: another shard may have its keys open.
  */
 export async function freezeShards(db: Database, ids: readonly ShardId[], options: DrainOptions = {}): Promise<number> {
-  const before = await readConverted(db)
+  const before = await readFence(db)
   const spent = await giveNotice(
     db,
     before,
@@ -253,12 +253,6 @@ export async function removeShards(db: Database, ids: readonly ShardId[], option
     const drained = rowsWithIds(fence, ids).filter((row) => row.state === 'closed' && (row.shut ?? 0) <= closed.version)
     if (drained.length > 0) await db.query(versionSql(fence.version + 1, []) + removeSql(fence.version + 1, drained))
   })
-}
-
-/** Reads the fence, after converting it if it still has the format of 0.4.0. */
-async function readConverted(db: Database): Promise<FenceMirror> {
-  const fence = await readFence(db)
-  return fence.isOld ? changing(db, (converted) => Promise.resolve(converted)) : fence
 }
 
 function rowsWithIds({ shards }: FenceMirror, ids: readonly ShardId[]): ShardRow[] {

@@ -5,10 +5,12 @@ import type { KeyType } from '../../db/keys.ts'
 // tenants) moves. The first key gives the kind of lock. The second is often an opening, the unique number of a row of
 // `meridian.shard`.
 
-/** The base from which the other first keys are counted. Writers under the fence of 0.4.0 lock this key itself. */
+/** The base from which the other first keys are counted. */
 export const BASE_LOCKS = 1_296_388_676
 /** Held by a writer of keys that no shard has claimed yet. The second key is their layout, a number that each claim raises. */
 export const LAYOUT_LOCKS = BASE_LOCKS + 1
+/** Held by the running agent. */
+export const AGENT_LOCK = BASE_LOCKS + 2
 /** Held by each proxy. The second key numbers the last request to stop serving shards (a recall) that it has confirmed. */
 export const PROXY_LOCKS = BASE_LOCKS - 2
 /** Held by a proxy that has stopped using a shard. The second key is the opening. */

@@ -34,8 +34,6 @@ interface Head {
   readonly keyType: KeyType
   /** Rises whenever a shard claims keys that had no shard, in a database that was adopted with its data. */
   readonly layout: number
-  /** Whether the fence still has the format of 0.4.0. */
-  readonly isOld: boolean
   /** Whether `meridian.admit` has this version's open shards as constants. */
   readonly isCompiled: boolean
   /** Whether writes are paused for a schema change. */
@@ -44,7 +42,7 @@ interface Head {
   readonly holds?: Readonly<Record<string, string>> | null
   /** The application's own name for the setting in which a session names its tenant. */
   readonly setting?: string | null
-  /** The emergency lease that an operator has granted with `force-open`, while it runs. A fence of 0.5.0 reports none. */
+  /** The emergency lease that an operator has granted with `force-open`, while it runs. */
   readonly forced?: { readonly untilMs: number; readonly reason: string; readonly openings: readonly number[] } | null
   /** The time of the poll. All times here are by the database's clock. */
   readonly nowMs: number
@@ -59,7 +57,7 @@ interface Changes extends Head {
   readonly rows: readonly [ShardId, string, string, string, number, ShardState, number, number | null][]
 }
 
-export const ROW_FIELDS = `id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening`
+const ROW_FIELDS = `id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening`
 const ENDS = `array[${Array.from({ length: LEASES }, (_, at) => `pg_sequence_last_value('meridian.lease_${at + 1}')`).join(',\n    ')}]`
 
 /**
@@ -79,7 +77,7 @@ declare
 begin
   -- If a lease was first set during this call, its new shard would be reported as closed, and never be sent again. So start over.
   return (select case when has_new_lease then meridian.fence_changes(seen) else
-    jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout, 'isOld', is_old,
+    jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout,
       'isCompiled', is_compiled, 'changedMs', changed_ms, 'isWhole', since = 0, 'setting', (select name from meridian.tenant_setting),
       'removed', array(select unnest(openings) from meridian.removed_shards where since > 0 and version > since and version <= f.version),
       'rows', array(select jsonb_build_array(${ROW_FIELDS}, case when ends[lease] is null then 'closed' else state end, lease, shut)

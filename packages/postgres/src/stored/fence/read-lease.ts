@@ -1,5 +1,4 @@
 import { ALL_HOLDS, holdSql } from '../mixed/hold-sql.ts'
-import { WATCH_OLD } from '../upgrade/old-fence.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 import { PROXY_SESSION_SQL } from './proxy-sessions.ts'
 
@@ -17,11 +16,8 @@ declare
   changes jsonb;
 begin
   changes := meridian.fence_changes(seen);
-  if not (changes->'isOld')::boolean then
-    perform set_config('meridian.seen', changes->>'version', false);
-    return changes || jsonb_build_object('holds', ${ALL_HOLDS});
-  end if;
-  ${WATCH_OLD}
+  perform set_config('meridian.seen', changes->>'version', false);
+  return changes || jsonb_build_object('holds', ${ALL_HOLDS});
 end $$;`
 
 /**
@@ -42,7 +38,7 @@ export const READ_LEASE = {
   channel: CHANNEL,
   /** Registers the proxy. Its LISTEN must have committed first. */
   joinSql: `select pg_advisory_lock_shared(${PROXY_LOCKS}, 0)`,
-  /** Proxies of 0.7.0 ignore this. A `confirm` that follows is answered when the held transactions have been sent. */
+  /** A `confirm` that follows is answered when the held transactions have been sent. */
   admitSql: `notify ${CHANNEL}, 'admit'`,
   pollSql: 'select meridian.watch_fence()',
   confirmSql: (recall: number, last: number): string =>

@@ -2,15 +2,7 @@ import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { tenantsIn } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
-import {
-  FENCE_LOCKS,
-  BASE_LOCKS,
-  LAYOUT_LOCKS,
-  SHARD_LOCKS,
-  SHARED_LOCKS,
-  TENANT_LOCKS,
-  tenantLockSql,
-} from './locks.ts'
+import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, SHARED_LOCKS, TENANT_LOCKS, tenantLockSql } from './locks.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 
 // Finds the running transactions that may have written to given shards (ranges of tenants), so that a move waits for those
@@ -59,8 +51,8 @@ export async function writersOf(
     const { kind, key } = lock
     // Here `key` is the fence's version that the writer saw. It may have written any shard that was not yet shut then.
     if (kind === FENCE_LOCKS) return shards.filter(({ shut }) => key < (shut ?? Infinity))
-    // A writer under release 0.4.0, or of keys that had no shard when it began (an older layout), may have written any shard.
-    if (!hasOpening(lock)) return kind === BASE_LOCKS || (kind === LAYOUT_LOCKS && key < fence.layout) ? shards : []
+    // A writer of keys that had no shard when it began (an older layout) may have written any shard.
+    if (!hasOpening(lock)) return kind === LAYOUT_LOCKS && key < fence.layout ? shards : []
     if (present.has(key)) return byOpening.get(key) ?? []
     return shards.filter(
       ({ opening }, at) => key < opening && (kind === SHARD_LOCKS || (kinds[at]?.includes(kind) ?? true)),

@@ -45,7 +45,7 @@ begin
   return false;
 end $$;
 
--- The WHEN condition of the skip trigger. A trigger made by 0.5.0 reads the setting itself, and calls passes_over.
+-- The WHEN condition of the skip trigger.
 create or replace function meridian.leaves_out(tenant anyelement) returns boolean language plpgsql stable as $$
 begin
   if current_setting('meridian.rows', true) <> '' then return meridian.passes_over(tenant::${type}); end if;

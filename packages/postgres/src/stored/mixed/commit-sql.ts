@@ -5,7 +5,6 @@ import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from '../claims/synchronous
 import { raiseNamedSql, raiseSql } from '../refusals.ts'
 import { HAS_GATE, WITHDRAWN } from '../setting-values.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
-import { FOR_OLD_HOME, HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
 import { DUPLICATES_SQL } from './duplicates-sql.ts'
 import { heldKeysSql } from './hold-sql.ts'
 import { PARENTS_SQL } from './parents-sql.ts'
@@ -20,7 +19,7 @@ import {
   TENTATIVE,
   VOTE_MS_MAX,
 } from './protocol.ts'
-import { isSameSignature, requestIdSql, SIGNING_SQL } from './signing-sql.ts'
+import { requestIdSql, SIGNING_SQL } from './signing-sql.ts'
 
 // The two-phase commit of a mixed transaction, as far as it runs inside the databases. A mixed transaction writes a tenant in
 // one database, its origin, and also global rows (such as users), which only another database, the home, may commit. The agent
@@ -92,8 +91,7 @@ function firstTenantSql(type: KeyType): string {
  * 5. `name_mixed` replicates the request's id with the rows, so that a standby can tell later to which request they belong.
  *
  * `mixed_forgotten` serves a new home after a failover, which recovers lost claims from the stored requests. The sequence tells
- * it whether requests that it needs have already been deleted. `HAS_OLD_AGENT` holds during an upgrade from release 0.7.0, whose
- * requests have another signature, and need the field `parents` in place of `referenced` (`FOR_OLD_HOME`).
+ * it whether requests that it needs have already been deleted.
  */
 export const mixedCommitSql = (type: KeyType): string => `
 -- The mixed transactions of this database that have reached their commit. "vote" is yes, retry or no. With a yes, "gid" is
@@ -130,13 +128,6 @@ declare
   encrypted bytea := decode(substr(request, 65), 'hex');
   document jsonb := convert_from(meridian.open_request(id, signature, encrypted), 'UTF8');
 begin
-  if ${HAS_OLD_AGENT} then
-    -- The commit may have begun before the upgrade, and that agent passes the request on without a look at the home's release.
-    if document is null and ${isSameSignature('signature', 'meridian.mixed_signature(id, encrypted)')} then
-      document := convert_from(meridian.mixed_cipher(id, encrypted), 'UTF8');
-    end if;
-    document := ${FOR_OLD_HOME};
-  end if;
   if document is null then
     raise exception using errcode = '42501', message = 'meridian: this database has not signed the request';
   end if;

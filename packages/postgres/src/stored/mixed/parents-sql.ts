@@ -1,5 +1,4 @@
 import { isEnforcedSql } from '../global/key-sql.ts'
-import { isOldParentSql } from '../upgrade/old-requests.ts'
 import { FIXED_SETTINGS, RELATION_OF_CHANGE } from './protocol.ts'
 
 // Checks the foreign keys of a mixed transaction's global rows at the home (see `protocol.ts`), which applies them without
@@ -47,6 +46,6 @@ end $$;
 create or replace function meridian.required_parents(document jsonb) returns setof text language plpgsql stable ${FIXED_SETTINGS} as $$
 begin
   return query select query from meridian.parent_lookups(document -> 'changes')
-    where parent in (select jsonb_array_elements(document -> 'referenced')) or ${isOldParentSql('query')};
+    where parent in (select jsonb_array_elements(document -> 'referenced'));
 end $$;
 `

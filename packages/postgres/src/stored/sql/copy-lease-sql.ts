@@ -88,8 +88,6 @@ export const COPY_LEASE = {
   ageMs: AGE_MS,
   /** A setting by which a role allows older rows. */
   maxAge: 'meridian.max_age',
-  /** A query for whether the database has these functions, which earlier versions of the schema lack. */
-  isInstalledSql: `select to_regproc('meridian.watch_copy') is not null`,
   /**
    * The poll. It returns a {@link CopyStatus}, and whether commits wait for another region.
    * @param hasWriter whether the response to a commit waits for this poll
@@ -107,7 +105,7 @@ export const COPY_LEASE = {
   /**
    * A query for the databases from which this one replicates certain tenants, by their keys in hex. It returns JSON with an
    * `[agent id, receipt]` for each. Both are null for a tenant that is neither open here nor follows its owner at the moment. The
-   * result is NULL if this database keeps no copy of one. The schema of 0.7.0 lacks the function.
+   * result is NULL if this database keeps no copy of one.
    */
   sourcesSql: (keys: readonly string[]): string =>
     `select meridian.sources_of('{${keys.map((key) => `"${key}"`).join()}}')`,

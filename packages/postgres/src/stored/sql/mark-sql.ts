@@ -14,7 +14,7 @@ export const MARK_COLUMNS =
 
 /**
  * Streams and their marks. `meridian.mark` has the last mark that this database has sent, and the last that each stream has
- * brought. `term` is the id in the name of that stream. Only streams of 0.4.0, which copy this table, use its other columns.
+ * brought. `term` is the id in the name of that stream. `shard`, `generation`, `epoch`, `ended` and `timeline` are unused.
  *
  * Add no column to it. Agents of the previous release call `next_mark` during `install`, and cannot go on if its result changes.
  */

@@ -83,7 +83,7 @@ begin
 end $$;
 
 -- Reports the last values of the sequences to all subscribers. The lock on the mark makes the reports commit in the order in
--- which they were read. A subscriber of 0.5.0 treats the row as one of ask_readers. Without a report, a new owner scans its tables.
+-- which they were read. Without a report, a new owner scans its tables.
 create or replace function meridian.tell_ids() returns void language plpgsql set lock_timeout = '${LOCK_TIMEOUT}' as $$
 declare
   news jsonb;

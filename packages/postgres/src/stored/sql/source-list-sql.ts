@@ -38,11 +38,8 @@ export const HAS_SOURCE_LIST = `current_setting('${LIST_VERSION}', true) = conca
 export const isInSourceList = (key: string): string =>
   `width_bucket(${boundOf(key)} collate "C", string_to_array(current_setting('${LIST}', true), ' ')) % 2 = 1`
 
-/**
- * A condition on `meridian.copy`: the stream `own` writes these keys. A row without a version is from release 0.4.0, whose
- * streams need no guard.
- */
-export const IS_SOURCE = '(stream = own or version is null) is true'
+/** A condition on `meridian.copy`: the stream `own` writes these keys. */
+export const IS_SOURCE = '(stream = own) is true'
 
 /**
  * The script is idempotent. The trigger `only_agent`, which must fire first, refuses changes of the table by other roles.

@@ -75,10 +75,7 @@ export async function listQuarantine(
       id,
       committedWallMs: row.committed_ms,
       ...(document === null && { chunked: true }),
-      // Clients before 0.7.0 read no chunks, and show this placeholder.
-      document:
-        withClosed(document, row.closes) ??
-        JSON.stringify({ tooLarge: `Read it in the database: select * from meridian.lost where n = ${n}` }),
+      document: withClosed(document, row.closes) ?? '',
       sql: currentScript(document ?? '', statements ?? '', tables),
     },
   }))

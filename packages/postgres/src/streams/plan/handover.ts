@@ -4,7 +4,6 @@ import { temporaryPublication } from '../../stored/names.ts'
 import {
   filterFor,
   filterOf,
-  hasOwnFilter,
   isSound,
   ledIn,
   markOf,
@@ -66,7 +65,7 @@ function isReady(facts: Facts, theirs: DatabaseState, stream: Stream): boolean {
  */
 function partsOf(local: DatabaseState, reader: NodeId, theirs: DatabaseState, stream: Stream): Ownership[] {
   const { name } = stream
-  const keys = hasOwnFilter(stream) ? filterOf(local, temporaryPublication(name))?.keys : copiesOn(theirs, name)
+  const keys = filterOf(local, temporaryPublication(name))?.keys
   const sent = common(keys ?? [], filterFor(local, reader)?.settled ?? [])
   return common(copiesOn(theirs, name), sent).flatMap((copy) =>
     ledIn(local, copy).filter(({ position }) => position.term === copy.position.term),

@@ -32,7 +32,7 @@ import { forgottenWriter } from './writers.ts'
 // step's `afterMs` delays it until it has been in every plan for that long.
 
 /** The logged reason for dropping a slot that no subscription uses. */
-export const UNREAD = 'nobody will read it'
+const UNREAD = 'nobody will read it'
 /** All steps on the retention slot lock this name, so they never overlap. */
 const RETENTION_SLOT = 'retention slot'
 /**
@@ -87,11 +87,24 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   if (isUnneeded(facts, slot, reader)) return [{ ...drop(slot, 'the two databases share no range'), afterMs: idleMs }]
   // Keep a slot that is in use, whose reader does not answer, or whose reader has a record of the stream.
   if (slot.active || theirs === undefined || streamOf(theirs, slot.name) !== undefined) return []
+  if (isKeptForList(facts, slot)) return []
   // A subscriber creates the slot before it records the stream, so it gets time for that. The slot of a finished initial copy
   // needs no such delay. A mark's `handover` names such a stream, once the steady stream has taken its ranges over.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
   return [{ ...drop(slot, UNREAD), ...(!isDone && { afterMs: STREAM_CREATION_GRACE_MS }) }]
 }
+
+/**
+ * Whether this database may have to list lost transactions from this slot, because a peer's rows end at it. Only positions that
+ * release 0.4.0 has stored name a slot: it let the retention slot advance beyond what the standbys had applied.
+ */
+const isKeptForList = (facts: Facts, { name }: Slot): boolean =>
+  ownOwnerships(facts.local.copies).some((ownership) =>
+    reachable(facts)
+      .flatMap(({ copies }) => overlapping(copies, ownership))
+      .flatMap((copy) => (copy.state === 'void' ? [] : [copy.position, copy.history[facts.self]]))
+      .some((at) => at?.slot === name && at.generation >= ownership.since.generation),
+  )
 
 /**
  * Whether the slot's subscriber has received a recent heartbeat. After a burst of WAL, such a slot seems far behind

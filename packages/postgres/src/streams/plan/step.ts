@@ -128,11 +128,6 @@ export interface Facts {
   readonly isStrict?: boolean | undefined
   /** The global tier's record of the synchronous standby. Absent if the agent keeps none. */
   readonly recorded?: Recorded | undefined
-  /**
-   * Set while commits wait for several streams of the synchronous standby: the `synchronous_standby_names` that lists them, and
-   * the LSN that all have confirmed.
-   */
-  readonly awaited?: { readonly names: string; readonly confirmed: number } | undefined
   readonly limits: AgentLimits
   /**
    * Keys that a residency rule forbids in this region, and whose rows are to be deleted without the usual delay.

@@ -6,7 +6,6 @@ import { publicationOf, steadyPublication, temporaryPublication } from '../../st
 import {
   freezesOf,
   hasAgent,
-  hasOwnFilter,
   isPublished,
   ledIn,
   markOf,
@@ -165,7 +164,7 @@ const hasLostSlot = ({ name, madeMs }: Stream, source: DatabaseState): boolean =
  * long to appear.
  */
 function hasLostPublication(stream: Stream, { nowMs, publications }: DatabaseState): boolean {
-  if (!hasOwnFilter(stream) || nowMs <= stream.madeMs) return false
+  if (stream.kind === 'steady' || nowMs <= stream.madeMs) return false
   return !publications.some(({ name }) => name === temporaryPublication(stream.name))
 }
 

@@ -91,7 +91,7 @@ const namesFor = ({ self }: Facts, stream: string): string => `ANY 1 (${stream},
 /**
  * The name of the synchronous standby's permanent subscription to this database, if it is connected and has caught up.
  */
-export function joiningStream(facts: Facts): string | undefined {
+function joiningStream(facts: Facts): string | undefined {
   const { local, self, synchronousStandby } = facts
   const theirs = synchronousStandby && peerState(facts, synchronousStandby)
   const stream = theirs && steadyFrom(theirs, self)?.name
@@ -114,7 +114,7 @@ function awaitedSlot(facts: Facts, standby: NodeId): Overview['slots'][number] |
  * pending, and becomes due when the standby has confirmed nothing for `synchronousWaitMs`.
  */
 function nextSetting(facts: Facts): Step | undefined {
-  const { local, synchronousStandby: standby, isStrict, awaited, limits } = facts
+  const { local, synchronousStandby: standby, isStrict, limits } = facts
   // Any change can release waiting commits, which needs the lease. Under `force-open` without a lease, commits must not
   // begin to wait either, because nothing could release them.
   const leases = (isSynchronous(local) || local.forced) && { assignments: facts.assignments }
@@ -122,7 +122,7 @@ function nextSetting(facts: Facts): Step | undefined {
   const set = (names: string): Step => ({ kind: 'set-synchronous', on, names, ...leases })
   if (standby === undefined) return isSynchronous(local) ? set('') : undefined
   const stream = joiningStream(facts)
-  const names = awaited?.names ?? (stream && namesFor(facts, stream))
+  const names = stream && namesFor(facts, stream)
   if (names !== undefined && names !== local.synchronousNames) return set(names)
   if (!isSynchronous(local)) return undefined
   const slot = awaitedSlot(facts, standby)
@@ -132,7 +132,7 @@ function nextSetting(facts: Facts): Step | undefined {
   // would hang.
   const isIdle = ownOwnerships(local.copies).length === 0 && typeof facts.peers.get(standby) === 'string'
   if (isIdle || slot === undefined) return set('')
-  return { ...set(''), afterMs: limits.synchronousWaitMs, progress: awaited?.confirmed ?? slot.confirmed ?? 0 }
+  return { ...set(''), afterMs: limits.synchronousWaitMs, progress: slot.confirmed ?? 0 }
 }
 
 /**

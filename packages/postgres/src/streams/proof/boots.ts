@@ -30,8 +30,6 @@ interface Signs {
   readonly lostWrites: boolean | null
   /** The time of the last heartbeat or write check of an agent that this database has. It counts as the end of that boot. */
   readonly lastMs: string
-  /** An agent of 0.4.0, which records no boots, served this database a moment ago. */
-  readonly isUpgraded: boolean
   /** The replication slots are gone. Backups, dumps and promotions do not carry them over. */
   readonly lostSlots: boolean
   /** The system identifier has changed, as after `pg_upgrade` or the restore of a dump. */
@@ -53,15 +51,12 @@ const SYSTEM = '(select system_identifier::text from pg_control_system())'
  *
  * - A boot's id is the server's start time, a space, and the OID of `meridian.boot`. The id `''` is the placeholder from the
  *   installation, before any boot was recorded.
- * - `isUpgraded`: there is only that placeholder, yet a shard has a running write lease. `gauge('meridian.until_', gate)` reads
- *   the end of the lease of the shard with the number `gate`.
  * - `lostSlots` counts only if the database has had ranges of tenants (`meridian.copy`). A new database has no slots yet.
  * - `isPromoted`: the timeline is new, and the last heartbeat is later than the start of this server, so it was a standby.
  */
 const SIGNS = `
   select id, standing, last_ms as "lastMs", to_jsonb(boot) -> 'lost_writes' as "lostWrites",
     coalesce(('x' || meridian.timeline())::bit(32)::int - ('x' || timeline)::bit(32)::int, 0) as "newTimelines",
-    id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
     exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${RETENTION_SLOT_SQL}) as "lostSlots",
     (system <> ${SYSTEM}) is true as "isOtherSystem",
     id <> '' and split_part(id, ' ', 2) <> split_part(${BOOT_ID_SQL}, ' ', 2) as "hasNewOids",
@@ -77,13 +72,12 @@ const SIGNS = `
 const isPromotion = ({ isPromoted, isOtherSystem }: Signs): boolean => isPromoted && !isOtherSystem
 
 function standingOf(signs: Signs): Standing {
-  const { standing, isUpgraded, lostSlots } = signs
+  const { standing, lostSlots } = signs
   // `standing` is that of the previous boot. Another restart does not clear the suspicion of a restore.
   if (standing === 'behind' || standing === 'restored') return standing
   // A promotion inside the region is no restore. Whoever operates that failover chooses how much it may lose.
   if (isPromotion(signs)) return standing
-  if (lostSlots) return 'restored'
-  return isUpgraded ? 'resumed' : 'started'
+  return lostSlots ? 'restored' : 'started'
 }
 
 /** What {@link recordBoot} has found, or would find now. */

@@ -29,10 +29,6 @@ it('remembers which owners it relied on when it gave rows up', async () => {
   const [db, peer] = [await database.connect(), await database.connect()]
   const tables = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] })
   await install(db, tables, { keyType: 'bigint' })
-  // The peer connects while the database still has the schema of 0.6.0.
-  await db.query('drop table meridian.successor; update meridian.installation set version = 4')
-  expect((await observe(peer)).successors).toEqual([])
-  await install(db, tables, { keyType: 'bigint' })
 
   const copy = voided({ ...EVERY_KEY, shard: parseShardId('1.0') })
   const context = async () =>

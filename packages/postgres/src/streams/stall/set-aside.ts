@@ -90,9 +90,9 @@ export async function judgeStream(
   return { badRows: found, seen: local, copies: [...refused, ...others] }
 }
 
-function canLeaveOut({ kind, oldPublication }: Stream, { isSkippable, error }: BadRow): boolean {
-  // A new owner needs all its rows. A stream of release 0.4.0 (`oldPublication`) can only be replaced as a whole.
-  if (kind === 'fetch' || oldPublication !== undefined) return false
+function canLeaveOut({ kind }: Stream, { isSkippable, error }: BadRow): boolean {
+  // A new owner needs all its rows.
+  if (kind === 'fetch') return false
   // An initial copy can also start over without the tenant, unless the error would hit every row of the table.
   return isSkippable || (kind === 'temporary' && !OF_THE_TABLE.test(error.code ?? ''))
 }

@@ -2,6 +2,7 @@ import { isLockTimeout, rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { durably } from '../../stored/durably.ts'
 import { readOverview } from '../../stored/observe.ts'
+import { originProgressSql } from '../../stored/own-writes.ts'
 import { stopSubscription } from '../../stored/remove-streams.ts'
 import { streamLock } from '../../stored/sql/guard-sql.ts'
 import { hasStream, isDoubted, markOf, positionOf, streamOf } from '../../stored/state-queries.ts'
@@ -16,7 +17,6 @@ import type {
   WorkerRestart,
 } from '../../stored/state.ts'
 import { storeCopies, voided } from './copies.ts'
-import { originProgressSql } from './subscriptions.ts'
 
 // Stops the replication of some key ranges at an exact LSN, while their stream (subscription) goes on for the others.
 // The agent does this for a failover, after a row that cannot be applied, and when a range leaves this standby.

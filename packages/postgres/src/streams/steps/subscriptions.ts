@@ -7,7 +7,6 @@ import { quoteName, quoteText } from '../../db/quoting.ts'
 import { alterStream, HAS_STREAM_FUNCTIONS } from '../../db/stream-login-sql.ts'
 import { MARKS } from '../../stored/names.ts'
 import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
-import { MAY_READ_ORIGIN } from '../../stored/sql/worker-restart-sql.ts'
 import { conninfoOf, streamParameters } from '../../stored/stream-settings.ts'
 import type { StepContext } from './context.ts'
 
@@ -118,14 +117,4 @@ export async function alterAtSource(db: Database, name: string, source: Source, 
   } finally {
     await usesPasswordFile(db, name, source)
   }
-}
-
-/**
- * An SQL expression for the LSN up to which a subscription has applied. `oid` is SQL for the subscription's oid, after which its
- * replication origin is named. Managed services grant one function or the other.
- */
-export async function originProgressSql(db: Database, oid: string): Promise<string> {
-  return (await value(db, `select ${MAY_READ_ORIGIN.progress}`))
-    ? `pg_replication_origin_progress('pg_' || ${oid}, true)`
-    : `(select nullif(remote_lsn, '0/0') from pg_show_replication_origin_status() where external_id = 'pg_' || ${oid})`
 }

@@ -26,7 +26,7 @@ export interface Followed extends OwnedShard {
 export interface Coverage {
   /** The shards of which the standby receives any rows, even by an initial copy, or skips a tenant because of a bad row. */
   readonly streamed: ShardId[]
-  /** The comparable shards, by stream. Two databases share one stream, unless release 0.4.0 created theirs. */
+  /** The comparable shards, by stream. A temporary one may run beside the steady one. */
   readonly followed: Map<string, Followed[]>
   /** Shards with rows that cannot be compared, by the reason. */
   readonly gaps: Map<string, ShardId[]>

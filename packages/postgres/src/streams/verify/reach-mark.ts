@@ -13,10 +13,8 @@ const POLL_MS = 25
  */
 export async function reachMark(owner: Database, standby: Database, stream: string, msMax: number): Promise<boolean> {
   const deadline = performance.now() + msMax
-  // The owner's own mark has the empty `term`. An agent of 0.4.0 has a mark for each stream instead.
-  const last = await value<string>(owner, `select max(n) from meridian.mark where term in ('', $1)`, [
-    idOfStream(stream),
-  ])
+  // The owner's own mark has the empty `term`.
+  const last = await value<string>(owner, `select n from meridian.mark where term = ''`)
   while (!(await value(standby, 'select n > $2 from meridian.mark where term = $1', [idOfStream(stream), last]))) {
     if (performance.now() >= deadline) return false
     await delay(POLL_MS)

@@ -1,6 +1,5 @@
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
-import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { holds, union } from '../../db/key-sets.ts'
 import { NO_TENANT, rangeIndexSql, rangesCondition } from '../../db/keys.ts'
@@ -18,14 +17,13 @@ import { hasHome, tablesWith } from '../../stored/home-keys.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { observe } from '../../stored/observe.ts'
 import { hasStream } from '../../stored/state-queries.ts'
-import { readOldState } from '../../stored/upgrade/old-state.ts'
 import { atHome } from '../home/home-copy.ts'
 import { findOpenCascades } from './cascades.ts'
 import type { OpenCascade } from './cascades.ts'
 import { compare } from './compare.ts'
 import type { Compared } from './compare.ts'
 import { coverageOf, shardsText } from './coverage.ts'
-import type { Followed, Holdings, OwnedShard } from './coverage.ts'
+import type { Followed, OwnedShard } from './coverage.ts'
 import { findGlobalOrphans } from './global-orphans.ts'
 import { findOrphans } from './orphans.ts'
 import type { Orphan } from './orphans.ts'
@@ -90,17 +88,6 @@ interface Task extends Required<VerifyOptions> {
   readonly unchecked: string[]
 }
 
-/** Reads which key ranges a database has and publishes, also from the records of release 0.4.0. */
-async function holdingsOf({ db }: Member): Promise<Holdings> {
-  const old = await readOldState(db)
-  if (old === undefined) return observe(db)
-  return {
-    node: (await value<Holdings['node']>(db, 'select node from meridian.agent')) ?? null,
-    copies: old.copies,
-    filters: [],
-  }
-}
-
 /**
  * Compares each shard's rows at its owner and its standbys, and checks the constraints that replication does not
  * enforce.
@@ -134,7 +121,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
     for (const each of await findOpenCascades(owner.db, lagMsMax)) cascades.push({ database: owner.name, ...each })
     for (const standby of members.filter((each) => each !== owner)) {
       const task = { owner, standby, comparisons, unchecked, lagMsMax, differentMax, onProgress }
-      const coverage = coverageOf(shards, await holdingsOf(owner), await holdingsOf(standby))
+      const coverage = coverageOf(shards, await observe(owner.db), await observe(standby.db))
       for (const id of coverage.streamed) followed.add(id)
       for (const [reason, ids] of coverage.gaps) unchecked.push(`${standby.name}, ${shardsText(ids)}: ${reason}`)
       for (const [stream, some] of coverage.followed) await compareShards(task, stream, some)
@@ -151,7 +138,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   const duplicates = []
   for (const member of members) {
     // Ranges that are replicated or recorded as owned here, but for which no owner was found above.
-    const ownerless = (await holdingsOf(member)).copies.filter(
+    const ownerless = (await observe(member.db)).copies.filter(
       (copy) => ['following', 'leading'].includes(copy.state) && !holds(written, copy),
     )
     const ids = [...new Set(ownerless.map(({ shard }) => shard))]
@@ -188,7 +175,7 @@ async function orphansIn(
   const state = await observe(db)
   const copy = atHome(state, state.copies)
   for (const home of members)
-    if (copy && hasStream(copy) && copy.source === (await holdingsOf(home)).node)
+    if (copy && hasStream(copy) && copy.source === (await observe(home.db)).node)
       await reachMark(home.db, db, copy.stream, lagMsMax)
   return (await find()).map((orphan) => ({ database: name, ...orphan }))
 }
@@ -224,7 +211,7 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
     unchecked.push(error.message)
   }
   // Discard the results of shards that left the stream meanwhile, by a move or after a bad row. Their rows may rightly differ.
-  const stillReplicated = (await holdingsOf(standby)).copies.filter(
+  const stillReplicated = (await observe(standby.db)).copies.filter(
     (copy) => copy.state === 'following' && copy.stream === stream,
   )
   const gone: ShardId[] = []

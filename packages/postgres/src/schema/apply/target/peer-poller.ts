@@ -3,9 +3,9 @@ import type { NodeId } from '@meridian/topology'
 import type { Client } from 'pg'
 import type { Database } from '../../../db/connection.ts'
 import { BASE_LOCKS } from '../../../stored/fence/fence-sql.ts'
+import { AGENT_LOCK } from '../../../stored/fence/locks.ts'
 import { errorCountSql } from '../../../stored/sql/error-count.ts'
 import type { Mark, Stream } from '../../../stored/state.ts'
-import { AGENT_LOCK } from '../../../streams/agent-lock.ts'
 import type { SchemaContext } from './context.ts'
 
 // Lets the agents, which manage one database each, coordinate a schema change by polling each other's databases.

@@ -6,7 +6,6 @@ import type { Database } from '../../../db/connection.ts'
 import { formatTable, quoteName, quoteTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../../../stored/table-locks.ts'
-import { isUnconverted } from '../../../stored/upgrade/old-state.ts'
 import type { SchemaContext, Version } from './context.ts'
 import { differing, tableDigests } from './drift.ts'
 import { readJournal, stepsLeft } from './journal.ts'
@@ -93,7 +92,6 @@ async function assertNoDrift(context: SchemaContext, { plan }: Version, complete
       `drift: changed by hand since the active version: ${drift}. Undo that, or make it in every region and run \`meridian schema baseline\``,
     )
   const unreachable = await visitPeers(context, async (peer) => {
-    if (await isUnconverted(peer.db)) throw refusal(`upgrade the agent of ${peer.node} first`)
     const names = peer.completed === completed ? differing(own, await tableDigests(peer.db)) : undefined
     if (names !== undefined) throw refusal(`drift: not the same as in ${peer.node}: ${names}. Make them equal`)
   })

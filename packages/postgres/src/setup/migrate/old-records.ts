@@ -1,10 +1,18 @@
-import { MeridianError } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { keysOf } from '../../db/key-sets.ts'
-import { digestOf } from '../names.ts'
-import type { Copy, FilledCopy, History, Mark, Position, Stream, StreamCopy, Ownership, VoidCopy } from '../state.ts'
+import type {
+  Copy,
+  FilledCopy,
+  History,
+  Mark,
+  Position,
+  Stream,
+  StreamCopy,
+  Ownership,
+  VoidCopy,
+} from '../../stored/state.ts'
 
 // Reads the replication records that release 0.4.0 has stored in a database, and translates them for an upgrade. It writes
 // nothing.
@@ -47,38 +55,31 @@ const OLD_STATE = `select json_build_object(
   'ownerships', array(select document from meridian.term),
   'marks', array(select json_build_object('term', term, 'epoch', epoch, 'n', n, 'wallMs', wall_ms, 'barrier', barrier) from meridian.mark))`
 
-export const UNCONVERTED = 'the database is still kept by an agent of 0.4.0. Start its agent with the new version'
-
-export const isUnconverted = async (db: Database): Promise<boolean> =>
-  (await value(db, `select to_regclass('meridian.term')`)) !== undefined
-
-/**
- * Refuses a database with the records of 0.4.0, which would seem to have no copies.
- * @throws MeridianError UNAVAILABLE
- */
-export async function assertConverted(db: Database): Promise<void> {
-  if (await isUnconverted(db)) throw new MeridianError('UNAVAILABLE', UNCONVERTED)
-}
-
-export interface Converted {
+interface Converted {
   readonly copies: readonly Copy[]
   readonly streams: readonly Stream[]
-  readonly ownerships: readonly (KeyRange & { readonly id: string })[]
+  /** The ids of this database's ownerships. */
+  readonly ownerships: readonly string[]
 }
 
 /** The state of 0.4.0 in the present form. Undefined: the database has none. */
-export async function readOldState(db: Database): Promise<Converted | undefined> {
-  const old = (await isUnconverted(db)) ? await value<OldState>(db, OLD_STATE) : undefined
+export async function readOldRecords(db: Database): Promise<Converted | undefined> {
+  const old = (await value(db, `select to_regclass('meridian.term')`))
+    ? await value<OldState>(db, OLD_STATE)
+    : undefined
   if (old === undefined) return undefined
   const streams = old.copies.filter((copy) => 'stream' in copy).map(streamOf)
-  return { copies: old.copies.map((copy) => copyOf(old, copy)), streams, ownerships: old.ownerships }
+  return {
+    copies: old.copies.map((copy) => copyOf(old, copy)),
+    streams,
+    ownerships: old.ownerships.map(({ id }) => id),
+  }
 }
 
 function streamOf(copy: OldStreamCopy): Stream {
   const { stream: name, source, tables, timeline, failover, freezes = 0 } = copy
   const kind = copy.state === 'fetching' ? 'fetch' : 'temporary'
-  const oldPublication = `meridian_${digestOf(copy.shard, copy.start, copy.end)}`
-  return { name, source, kind, tables, timeline, freezes, failover, madeMs: 0, oldPublication }
+  return { name, source, kind, tables, timeline, freezes, failover, madeMs: 0 }
 }
 
 function copyOf(old: OldState, copy: OldCopy): Copy {
