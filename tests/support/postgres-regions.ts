@@ -483,8 +483,4 @@ async function startControlPlane(
   return { addressOf, agentOf, isolate, cutStore, bus, start, stop }
 }
 
-function stepOf(fields: object): string {
-  const step = String(Reflect.get(fields, 'step'))
-  // As agents of earlier releases call them.
-  return { copy: 'copy-rows', freeze: 'freeze-fence' }[step] ?? step
-}
+const stepOf = (fields: object): string => String(Reflect.get(fields, 'step'))

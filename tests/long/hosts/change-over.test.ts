@@ -9,12 +9,11 @@ import type { Finding } from '@meridian/deploy'
 import { waitFor, whyNoHosts } from '@meridian/testkit'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { adminPassword, APP_PASSWORD, startBareMachines, succeeded } from '../../support/bare-machines.ts'
-import { install, unpack, unpackPrevious } from '../../support/installations.ts'
+import { install, unpack } from '../../support/installations.ts'
 import { LEDGER_SCHEMA, LedgerWriter } from '../../support/ledger.ts'
-import { RELEASE_0_5, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
-// Release 0.5.0 is deployed from copied files, as its manual says. Then it changes over, as docs/operating/upgrade.md and
-// certificates.md say. The tests share one cluster, in this order.
+// A cluster is deployed from copied files. Then it changes over to a recorded topology, as certificates.md says. The tests share one
+// cluster, in this order.
 
 const REGIONS = { us: 'us-east', eu: 'eu-west', w: 'us-west' } as const
 const MACHINES = ['us', 'eu', 'w'] as const
@@ -22,16 +21,16 @@ type Machine = (typeof MACHINES)[number]
 const STEP_MS_MAX = 600_000
 const PATIENCE = { timeoutMs: 180_000, everyMs: 500 }
 
-const skipped = (await whyNoHosts()) || (await whyNoPreviousRelease(RELEASE_0_5))
+const skipped = await whyNoHosts()
 const opened = new AsyncDisposableStack()
 let site: Awaited<ReturnType<typeof startBareMachines>>
 let writer: LedgerWriter
 let hasFailed = false
 
-describe.skipIf(skipped !== '')(`a cluster of 0.5.0${skipped}`, { timeout: STEP_MS_MAX }, () => {
+describe.skipIf(skipped !== '')(`a cluster from files${skipped}`, { timeout: STEP_MS_MAX }, () => {
   beforeAll(async () => {
     site = opened.use(await startBareMachines([...MACHINES, 'ap', 'app'], ['us', 'eu', 'ap']))
-    await Promise.all([unpackPrevious(join(site.folder, 'old'), RELEASE_0_5), unpack(join(site.folder, 'new'))])
+    await unpack(join(site.folder, 'new'))
     await site.database('us').query('create database shop', 'postgres')
     await site.database('us').query(LEDGER_SCHEMA)
   }, STEP_MS_MAX)
@@ -47,9 +46,9 @@ describe.skipIf(skipped !== '')(`a cluster of 0.5.0${skipped}`, { timeout: STEP_
   afterAll(() => opened.disposeAsync())
 
   it('runs from copied files', async () => {
-    for (const name of MACHINES) await install(site.machine(name), join(site.folder, 'old'))
+    for (const name of [...MACHINES, 'ap']) await install(site.machine(name), join(site.folder, 'new'))
     await writeFile(path('us', 'topology.yaml'), topologyText())
-    await done('us', `cp -r topology.yaml ../old/regions/wan etc && mkdir -p etc/postgres/shop`)
+    await done('us', `cp -r topology.yaml ../new/regions/wan etc && mkdir -p etc/postgres/shop`)
     await done('us', `cd etc/postgres/shop && echo of-the-agent >password && echo '"app" "${APP_PASSWORD}"' >users`)
     for (const line of ['region render', 'certs init', 'certs issue', 'certs issue us-east --client admin'])
       await done('us', `meridian ${line}`)
@@ -71,18 +70,6 @@ describe.skipIf(skipped !== '')(`a cluster of 0.5.0${skipped}`, { timeout: STEP_
     await eventually(adopt)
     await eventually('meridian status')
     writer = new LedgerWriter(site.machine('app'), 'direct', { host: 'db.us', port: 5432, ca: '/etc/ssl/db-ca.crt' }, 7)
-    await writer.settled()
-  })
-
-  it('is upgraded', async () => {
-    for (const name of [...MACHINES, 'ap']) await install(site.machine(name), join(site.folder, 'new'))
-    await done('us', 'meridian postgres install shop')
-    // Processes of 0.5.0 plan no stop, so the other region must not take over meanwhile.
-    await Promise.all(MACHINES.map(stop))
-    await Promise.all(MACHINES.map(start))
-    await eventually('meridian upgrade finalize')
-    await eventually('meridian postgres read-checks shop --on')
-    await eventually('meridian status')
     await writer.settled()
   })
 

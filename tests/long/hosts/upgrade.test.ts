@@ -6,9 +6,9 @@ import { startBareMachines } from '../../support/bare-machines.ts'
 import { install, unpack, unpackPrevious } from '../../support/installations.ts'
 import { LEDGER_SCHEMA } from '../../support/ledger.ts'
 import { manualOperator } from '../../support/manual-operator.ts'
-import { RELEASE_0_7, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { whyNoPreviousRelease } from '../../support/previous-release.ts'
 
-// Follows "From 0.7.0" in docs/operating/upgrade.md, on machines that the `init` and `join` of 0.7.0 have set up. Applications
+// Follows "From 0.8.0" in docs/operating/upgrade.md, on machines that the `init` and `join` of 0.8.0 have set up. Applications
 // without retries write meanwhile. The tests share one cluster, in this order.
 
 const MACHINES = ['w', 'eu', 'us']
@@ -18,7 +18,7 @@ alter table orders add user_id bigint default 1 references users; alter table or
 const STEP_MS_MAX = 900_000
 const SLOWLY = { timeoutMs: 180_000, everyMs: 1000 }
 
-const forbidden = (await whyNoHosts()) || (await whyNoPreviousRelease(RELEASE_0_7))
+const forbidden = (await whyNoHosts()) || (await whyNoPreviousRelease())
 const opened = new AsyncDisposableStack()
 let site
 const { typing, machines, ledger } = manualOperator(() => site, [])
@@ -28,10 +28,10 @@ let hasFailed = false
 const url = (name) => `'postgres://postgres@db.${name}/shop?sslrootcert=/etc/ssl/db-ca.crt'`
 const meridian = async (line, on = 'us') => (await typing.done({ on, line: `meridian ${line}` }, '')).out
 
-describe.skipIf(forbidden !== '')(`machines of 0.7.0${forbidden}`, { timeout: STEP_MS_MAX }, () => {
+describe.skipIf(forbidden !== '')(`machines of 0.8.0${forbidden}`, { timeout: STEP_MS_MAX }, () => {
   beforeAll(async () => {
     site = opened.use(await startBareMachines([...MACHINES, 'app'], ['us', 'eu']))
-    await unpackPrevious(join(site.folder, 'old'), RELEASE_0_7)
+    await unpackPrevious(join(site.folder, 'old'))
     await unpack(join(site.folder, 'new'))
     for (const name of MACHINES) await install(site.machine(name), join(site.folder, 'old'))
     await site.database('us').query('create database shop', 'postgres')
@@ -69,7 +69,7 @@ describe.skipIf(forbidden !== '')(`machines of 0.7.0${forbidden}`, { timeout: ST
     }
     await typing.healthy('us')
     await ledger.expectFailures()
-    expect(await versions()).toEqual(['0.7.0'])
+    expect(await versions()).toEqual(['0.8.0'])
     before = await ownersAndCopies()
   })
 

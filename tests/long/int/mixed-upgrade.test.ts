@@ -7,11 +7,11 @@ import { MISSING_GUARDS } from '../../../packages/postgres/src/stored/table-guar
 import { startMixed } from '../../support/postgres-mixed.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
-import { previousRelease, RELEASE_0_7, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousRelease, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
 // Upgrades one region after the other while tenant 57 commits global rows and unique values. The home is `us`, and `eu` owns 57.
 
-const missing = await whyNoPreviousRelease(RELEASE_0_7)
+const missing = await whyNoPreviousRelease()
 const SCHEMA = `create table public.codes (tenant bigint, id int, code text unique, primary key (tenant, id));
   create table public.teams (id int, region text, primary key (id, region));
   create table public.tokens (id int primary key, team int, region text, foreign key (team, region) references public.teams);
@@ -26,7 +26,7 @@ const FILE = {
   local: ['jobs'],
 }
 const ROLES = `do $$ begin create role reporter; create role editor; create role backup; exception when duplicate_object then null; end $$`
-/** The grants that `check` of 0.7.0 prints for a backup role. */
+/** The grants that `check` prints for a backup role. */
 const FOR_BACKUP = ['tables', 'sequences']
   .map(
     (kind) =>
@@ -35,7 +35,7 @@ const FOR_BACKUP = ['tables', 'sequences']
   .join(';')
 
 async function startOld(servers: ReturnType<typeof sharedServers>) {
-  const home = await previousRelease(RELEASE_0_7)
+  const home = await previousRelease()
   const [old, proxy, { RELEASE }] = await Promise.all(
     ['postgres', 'postgres-proxy', 'topology'].map((name) => import(join(home, `packages/${name}/src/index.ts`))),
   )
@@ -59,20 +59,6 @@ async function startOld(servers: ReturnType<typeof sharedServers>) {
 const keysOf = async (site: Site): Promise<string[]> =>
   (await site.sql(`select encode(secret, 'hex') as keys from meridian.mixed_secret`))[0]?.keys?.match(/.{64}/g) ?? []
 
-/** Signs a request with the functions of 0.7.0. The result submits it, rolls that back, and returns the stored document. */
-async function signOldRequest(site: Site): Promise<() => Promise<unknown>> {
-  const [signed] = await site.sql(
-    `select id, encode(meridian.mixed_signature(id, body) || body, 'hex') as request from gen_random_uuid() id,
-       meridian.mixed_cipher(id, '{"changes": [], "parents": ["select 1"]}') body`,
-  )
-  return () =>
-    present.withDatabase(site.address, async (db) => {
-      await db.query('begin')
-      await db.query(present.MIXED.submitSql, [signed?.id, signed?.request, ''])
-      return present.value(db, 'select document from meridian.mixed_request where id = $1', [signed?.id])
-    })
-}
-
 async function expectNewPrivileges(site: Site): Promise<void> {
   const names = async (sql: string): Promise<string[]> =>
     (await site.sql<{ name: string }>(sql)).map(({ name }) => name)
@@ -88,7 +74,7 @@ async function expectNewPrivileges(site: Site): Promise<void> {
   expect(await names(MISSING_GUARDS)).toEqual([])
 }
 
-describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
+describe.skipIf(missing !== '')(`databases of the previous release${missing}`, () => {
   const servers = sharedServers(2)
 
   it.each([
@@ -104,11 +90,6 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
         (await site.sql('select from meridian.claimed_index where is_filled')).length === 1
       for (const site of sites) await until('the index is claimed', () => isFilled(site))
       const oldKeys = await Promise.all(sites.map(keysOf))
-      expect(
-        await eu.sql(
-          `select from pg_class where oid = 'meridian.mixed_secret'::regclass and relacl::text ~ 'reporter'`,
-        ),
-      ).toHaveLength(1)
 
       // One writer commits a user with a seat, another only a claimed value, and a third deletes global rows at the home.
       let [isWriting, serial] = [true, 0]
@@ -188,17 +169,14 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
           })
       }
 
-      await expectCommits('0.7.0 alone')
+      await expectCommits('the previous release alone')
       for (const site of [regions[early], regions[late]]) {
-        const submitOld = await signOldRequest(site)
         await present.install(await site.database.connect(), present.tablesFile.parse(FILE), { keyType: 'bigint' })
-        expect(await submitOld()).toEqual({ changes: [], parents: [] })
         await expectCommits(`the new schema in ${site.name}`)
         await site.stopAgent('planned')
         await site.startAgent()
         await until('the key is replaced', async () => (await keysOf(site)).length > 1)
         await expectCommits(`the new agent in ${site.name}`)
-        await expect(submitOld()).rejects.toThrow('has not signed')
       }
       isWriting = false
       await writers
@@ -220,7 +198,6 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
         await until('each value has its claim', async () => Number((await site.sql(counts))[0]?.unclaimed) === 0)
         await expectNewPrivileges(site)
         expect((await keysOf(site)).slice(1)).toEqual(oldKeys[at])
-        expect(await site.sql(`select from pg_proc where proname = 'mixed_signature'`)).toEqual([])
       }
     },
   )

@@ -19,18 +19,18 @@ import {
   whyNot,
   withoutTakeover,
 } from '../../support/kubernetes/suite.ts'
-import { RELEASE_0_7, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousCommit, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
-// Follows "From 0.7.0" in docs/operating/upgrade.md, with the chart, the image and the commands of that release at the start.
+// Follows "From 0.8.0" in docs/operating/upgrade.md, with the chart, the image and the commands of that release at the start.
 
 const DATABASES = urls('us-east', 'eu-west')
-const skipped = whyNot ? ` (skipped: ${whyNot})` : await whyNoPreviousRelease(RELEASE_0_7)
+const skipped = whyNot ? ` (skipped: ${whyNot})` : await whyNoPreviousRelease()
 
-describe.skipIf(skipped !== '')(`the chart of 0.7.0${skipped}`, { timeout: STEP_MS_MAX }, () => {
+describe.skipIf(skipped !== '')(`the chart of 0.8.0${skipped}`, { timeout: STEP_MS_MAX }, () => {
   useNode()
 
   it('gets its databases', async () => {
-    await regions.build('0.7.0', RELEASE_0_7)
+    await regions.build('0.8.0', previousCommit())
     await installCloudNativePg(node)
     await regions.writeFiles()
     await Promise.all([regions.prepare('us-east', 1), regions.prepare('eu-west', 1), regions.prepare('us-west', 0)])
@@ -42,7 +42,7 @@ describe.skipIf(skipped !== '')(`the chart of 0.7.0${skipped}`, { timeout: STEP_
     await us(`${example('postgres adopt')} --yes`)
     await regions.healthy()
     await us(example('tenant move'))
-    expect(await imageTags()).toEqual(['0.7.0'])
+    expect(await imageTags()).toEqual(['0.8.0'])
   })
 
   it('is upgraded under writes, and no standby copies its rows again', async () => {

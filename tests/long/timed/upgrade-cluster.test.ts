@@ -9,18 +9,18 @@ import { expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at, ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import { startPostgresCluster } from '../../support/postgres-cluster.ts'
-import { previousRelease, RELEASE_0_4, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousRelease, whyNoPreviousRelease } from '../../support/previous-release.ts'
 import { MAIN, sourceMainOf } from '../../support/program.ts'
 
-// Follows "From 0.4.0" in docs/operating/upgrade.md. Applications write through the proxies all the time.
+// Follows "From 0.8.0" in docs/operating/upgrade.md. Applications write through the proxies all the time.
 
-const missing = await whyNoPreviousRelease(RELEASE_0_4)
+const missing = await whyNoPreviousRelease()
 
 it.skipIf(missing !== '')(
   `a cluster of the previous release is upgraded by the manual${missing}`,
   { timeout: 1_500_000 },
   async () => {
-    const home = await previousRelease(RELEASE_0_4)
+    const home = await previousRelease()
     await using folder = await tempDir('postgres-upgrade-')
     const [main, migrations] = [join(folder.path, 'main'), join(folder.path, 'migrations')]
     await symlink(sourceMainOf(home), main)
@@ -43,16 +43,15 @@ it.skipIf(missing !== '')(
     await writeFile(join(migrations, 'V1__note.sql'), 'ALTER TABLE accounts ADD note text')
     await old(`schema apply shop ${migrations} --soak 0s`)
     await using bank = await startBank({ until, sites: [us, eu] }, [1, 42])
-    await eu.sql(`create function refuse() returns trigger language plpgsql as $$ begin raise 'refused'; end $$;
-      create trigger refuse before update on accounts for each row execute function refuse();
-      alter table accounts enable replica trigger refuse`)
+    // The standby gets nothing from here on, so the takeover loses transactions.
+    for (const { pid } of await us.sql<{ pid: number }>('select pid from pg_stat_replication'))
+      process.kill(pid, 'SIGSTOP')
     await bank.wrote(us)
     const stopped = world.processes().flatMap(({ name, region }) => (region === us.id ? [name] : []))
     await Promise.all(stopped.map((name) => cluster.kill(name)))
     await insist(`region failover ${us.id} --powered-off --yes --reason test`)
     await Promise.all(stopped.map((name) => cluster.start(name)))
     await hasCopies('following')
-    await eu.sql('drop function refuse cascade')
     await insist(`region return ${us.id}`)
     await insist(`shard split ${at(42)}`)
     await insist(`range split ${at(42)}`)
@@ -75,9 +74,6 @@ it.skipIf(missing !== '')(
         await serves()
       }
     }
-    await until('the streams are replaced', () =>
-      sites.every((site) => site.log('agent').includes('the streams of 0.4.0 are replaced')),
-    )
     await command('postgres verify shop')
     for (const { id, processes } of sites) {
       // Only the world can restart its processes, so the command just says when.
