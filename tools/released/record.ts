@@ -1,58 +1,44 @@
 /**
- * `node tools/released/record.ts [CHECKOUT]`: adds what a release offers to the snapshots, and stores a cluster and a
- * backup of its format if there is none yet. Default: this checkout.
+ * `node tools/released/record.ts [CHECKOUT]`: adds what a release offers to the snapshots. If its format or its schema `meridian` is
+ * new, it also stores a cluster. Default: this checkout.
  */
 import { execFileSync } from 'node:child_process'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { brotliCompressSync, constants } from 'node:zlib'
 import { tempDir } from '../../packages/testkit/src/index.ts'
+import { store, storedVersions } from './archive.ts'
 import { commandFields, routeFields } from './json-fields.ts'
 import { whileUp } from './lab-of.ts'
 import { postgresFields } from './postgres-fields.ts'
+import { storePostgres } from './postgres-sample.ts'
 import { BASE_PORT, writeSample } from './sample-data.ts'
-import { addToSnapshot, STORED } from './snapshots.ts'
+import { addToSnapshot } from './snapshots.ts'
 
 const ROOT = join(import.meta.dirname, '..', '..')
 const home = resolve(process.argv[2] ?? ROOT)
-const releaseFile = join(home, 'packages/topology/src/release.ts')
-const format = existsSync(releaseFile) ? Number(/ format: (\d+),/.exec(readFileSync(releaseFile, 'utf8'))?.[1]) : 1
-/** Earlier formats have neither TLS nor backups, and lack most of the commands. */
-const isRecent = format >= 3
+const numberIn = (file: string, pattern: RegExp): number =>
+  Number(pattern.exec(readFileSync(join(home, file), 'utf8'))?.[1])
+const format = numberIn('packages/topology/src/release.ts', / format: (\d+),/)
+const schema = numberIn('packages/postgres/src/stored/installation.ts', /SCHEMA_VERSION = (\d+)/)
 
 await using folder = await tempDir('release-')
 const data = join(folder.path, 'cluster')
 /** Without TLS: private keys do not belong into a repository, and certificates expire. */
-const flags = ['--base-port', String(BASE_PORT), ...(isRecent ? ['--insecure'] : [])]
+const flags = ['--base-port', String(BASE_PORT), '--insecure']
 
 await whileUp(home, data, flags, async (run) => {
   await writeSample(run)
-  if (isRecent) await run('backup', 'create', '--to', join(folder.path, 'backup'))
+  await run('backup', 'create', '--to', join(folder.path, 'backup'))
 })
-const archive = join(STORED, `format-${format}.tar.br`)
-if (!existsSync(archive)) {
-  // Logs, rendered files and the lab's own are made again at each start, and name this machine.
-  const left = ['*.log', 'logs', 'cluster/wan', 'cluster/regions', 'lock*'].map((pattern) => `--exclude=${pattern}`)
-  const args = ['--create', '--sparse', '--owner=0', '--group=0', ...left, '-C', folder.path, '.']
-  const tar = execFileSync('tar', [...args, '-C', home, 'regions/topology.yaml', 'regions/wan'], {
-    maxBuffer: Infinity,
-  })
-  writeFileSync(archive, brotliCompressSync(tar, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } }))
-}
-if (isRecent) {
-  await whileUp(home, data, flags, async (run) => {
-    addToSnapshot('fields', [
-      ...(await routeFields([join(home, 'meridian')], data)),
-      ...(await commandFields(run, folder.path)),
-    ])
-  })
-  const image = join(import.meta.dirname, 'proto.binpb')
-  execFileSync(join(ROOT, 'node_modules/.bin/buf'), [
-    'build',
-    join(home, 'proto'),
-    '--exclude-source-info',
-    '-o',
-    image,
+if (!storedVersions('format').includes(format))
+  store('format', format, ['-C', folder.path, '.', '-C', home, 'regions/topology.yaml', 'regions/wan'])
+await whileUp(home, data, flags, async (run) => {
+  addToSnapshot('fields', [
+    ...(await routeFields([join(home, 'meridian')], data)),
+    ...(await commandFields(run, folder.path)),
   ])
-}
-if (format >= 5) addToSnapshot('postgres-fields', await postgresFields(home))
+})
+const image = join(import.meta.dirname, 'proto.binpb')
+execFileSync(join(ROOT, 'node_modules/.bin/buf'), ['build', join(home, 'proto'), '--exclude-source-info', '-o', image])
+addToSnapshot('postgres-fields', await postgresFields(home))
+if (!storedVersions('schema').includes(schema)) await storePostgres(home, schema)

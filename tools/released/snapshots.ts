@@ -3,8 +3,6 @@ import { join } from 'node:path'
 
 type Snapshot = 'fields' | 'postgres-fields'
 
-export const STORED = join(import.meta.dirname, 'stored')
-
 const fileOf = (name: Snapshot): string => join(import.meta.dirname, `${name}.txt`)
 
 export const readSnapshot = (name: Snapshot): string[] => readFileSync(fileOf(name), 'utf8').split('\n').filter(Boolean)

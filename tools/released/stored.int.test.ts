@@ -1,9 +1,5 @@
-import { execFile } from 'node:child_process'
-import { createReadStream, createWriteStream, readdirSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream/promises'
-import { promisify } from 'node:util'
-import { createBrotliDecompress } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { startWorld } from '../../packages/lab/src/index.ts'
 import { worldDefaults } from '../../packages/server/src/world.ts'
@@ -12,17 +8,16 @@ import { meridian } from '../../tests/support/meridian.ts'
 import { MAIN } from '../../tests/support/program.ts'
 import { startReceiver } from '../../tests/support/webhook-receiver.ts'
 import { tempDir } from '../../packages/testkit/src/index.ts'
+import { storedVersions, unpack } from './archive.ts'
 import { commandFields, missingFields, routeFields } from './json-fields.ts'
 import { pinnedNode } from './pinned-node.ts'
 import { persistently } from './persistently.ts'
 import { BASE_PORT, SAMPLE } from './sample-data.ts'
 import type { Run } from './sample-data.ts'
-import { readSnapshot, STORED } from './snapshots.ts'
+import { readSnapshot } from './snapshots.ts'
 
 /** The formats of the releases so far. That of this source is among them only once a release has recorded it. */
-const FORMATS = readdirSync(STORED)
-  .map((name) => Number(/\d+/.exec(name)?.[0]))
-  .toSorted((a, b) => a - b)
+const FORMATS = storedVersions('format')
 const NEWEST = FORMATS.at(-1)
 const FIRST_WITH_BACKUP = 3
 /** Its events are in the global tier, and move when it is finalized. */
@@ -35,13 +30,7 @@ const SLOW = { timeout: 400_000 }
 async function openStored(format: number, node = process.execPath) {
   await using opened = new AsyncDisposableStack()
   const folder = opened.use(await tempDir('stored-')).path
-  const archive = join(folder, 'stored.tar')
-  await pipeline(
-    createReadStream(join(STORED, `format-${format}.tar.br`)),
-    createBrotliDecompress(),
-    createWriteStream(archive),
-  )
-  await promisify(execFile)('tar', ['--extract', '--no-same-owner', '-f', archive, '-C', folder])
+  unpack('format', format, folder)
   const data = join(folder, 'cluster')
   const defaults = worldDefaults(data)
   const topologyFile = join(folder, 'regions/topology.yaml')
