@@ -107,7 +107,7 @@ async function upgradeDatabases(stored: Stored, version: number): Promise<unknow
   const urls: string[] = []
   for (const folder of stored.servers) urls.push(running.use(await startAlone(stored, folder)).url)
   if (version <= SCHEMA_OF_0_7) await expectRefusals(stored, urls)
-  const { code, out, err } = await meridian(stored.data, 'postgres', 'install', ...urls)
+  const { code, out, err } = await meridian(stored.data, 'postgres', 'install', '--claims', 'on', ...urls)
   expect(code, out + err).toBe(0)
   await expectNewInstallation(stored, urls[1])
   return await rowVersions(urls)
