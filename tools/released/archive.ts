@@ -5,7 +5,7 @@ import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 
 const STORED = join(import.meta.dirname, 'stored')
 /** Logs, rendered files and the lab's own are made again at each start, and name this machine. */
-const LEFT_OUT = ['*.log', 'logs', 'cluster/wan', 'cluster/regions', 'lock*']
+const LEFT_OUT = ['*.log', 'logs', './cluster/wan', './cluster/regions', 'lock*']
 
 /** `format` has reference nodes, `schema` has PostgreSQL, and `machine` comes from `init`. */
 type Kind = 'format' | 'schema' | 'machine'

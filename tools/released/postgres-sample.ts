@@ -1,16 +1,17 @@
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { chmod, mkdir, symlink, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { startWorld, World } from '../../packages/lab/src/index.ts'
-import { findPostgres, parseAddress, serverCommand, withDatabase } from '../../packages/postgres/src/index.ts'
+import { serverCommand } from '../../packages/postgres/src/index.ts'
 import type { PostgresPrograms, tablesFile } from '../../packages/postgres/src/index.ts'
 import type { worldDefaults } from '../../packages/server/src/world.ts'
 import { tempDir, waitFor } from '../../packages/testkit/src/index.ts'
 import { store } from './archive.ts'
 import { launcherOf } from './lab-of.ts'
 import { BASE_PORT } from './sample-data.ts'
+import { sqlAt, WITHOUT_CACHES, withSmallSegments } from './stored-server.ts'
 
 // Stores a stopped cluster with PostgreSQL, which `postgres.int.test.ts` opens. Each of its three databases has both ranges. The
 // first region has failed with transactions that no standby has, and another has taken over. So it still owes their list.
@@ -49,13 +50,6 @@ export interface PostgresSample {
   readonly lost: readonly string[]
 }
 
-/** Runs statements as the application's role, in the database of this URL. @returns the rows of the last one */
-export const sqlAt = <Row>(url: string, text: string, user = 'app'): Promise<Row[]> =>
-  withDatabase({ ...parseAddress(url), user }, async (db) => {
-    await db.query('set search_path = public')
-    return [await db.query(text)].flat().at(-1)?.rows as Row[]
-  })
-
 /** All rows of these tables, in a fixed order. */
 export async function rowsAt(url: string, tables: readonly string[]): Promise<PostgresSample['rows']> {
   const all = tables.map((name) => `(select jsonb_agg(t order by t::text) from ${name} t) as ${name}`)
@@ -93,18 +87,16 @@ export async function storePostgres(home: string, version: number): Promise<void
     single.child.stdin?.end()
     await single
   }
-  const caches = ['./bin', 'pg_internal.init', 'postmaster.opts', 'pg_dynshmem/*'].map((name) => `--exclude=${name}`)
-  store('schema', version, [...caches, '-C', folder.path, '.', '-C', home, 'regions/topology.yaml', 'regions/wan'])
-}
-
-/** PostgreSQL with WAL segments of 1 MB, so that the WAL of `initdb` is not stored. */
-async function withSmallSegments(folder: string): Promise<PostgresPrograms> {
-  const [{ bin, major }, small] = [findPostgres()[0], join(folder, 'bin')]
-  await mkdir(small)
-  await chmod(folder, 0o755)
-  await symlink(join(bin, 'postgres'), join(small, 'postgres'))
-  await writeFile(join(small, 'initdb'), `#!/bin/sh\nexec '${bin}/initdb' --wal-segsize=1 "$@"\n`, { mode: 0o755 })
-  return { bin: small, major }
+  store('schema', version, [
+    ...WITHOUT_CACHES,
+    '-C',
+    folder.path,
+    '.',
+    '-C',
+    home,
+    'regions/topology.yaml',
+    'regions/wan',
+  ])
 }
 
 async function startLab(home: string, data: string, programs: PostgresPrograms): Promise<World> {

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -9,7 +8,7 @@ import { refreshClaimed } from '../../packages/postgres/src/setup/install/claims
 import { AGENT_LOCK } from '../../packages/postgres/src/stored/fence/locks.ts'
 import { startPostgres } from '../../packages/postgres/src/testing/index.ts'
 import { worldDefaults } from '../../packages/server/src/world.ts'
-import { serverProcess, tempDir, waitFor } from '../../packages/testkit/src/index.ts'
+import { tempDir } from '../../packages/testkit/src/index.ts'
 import { CommandError, untilWith } from '../../tests/support/command-error.ts'
 import { meridian } from '../../tests/support/meridian.ts'
 import { ledgerIds, lostIn } from '../../tests/support/postgres-bank.ts'
@@ -17,13 +16,14 @@ import { restoreScripts, shell } from '../../tests/support/postgres-dumps.ts'
 import { MAIN } from '../../tests/support/program.ts'
 import { storedVersions, unpack } from './archive.ts'
 import { persistently } from './persistently.ts'
-import { databaseUrls, rowsAt, sqlAt, writeLedger } from './postgres-sample.ts'
+import { databaseUrls, rowsAt, writeLedger } from './postgres-sample.ts'
 import type { PostgresSample } from './postgres-sample.ts'
 import { BASE_PORT } from './sample-data.ts'
+import { programsOf, sqlAt, startStoredServer } from './stored-server.ts'
 
 // Opens the stored clusters with PostgreSQL by "Upgrade a stopped cluster" in docs/operating/upgrade.md.
 
-const { findPostgres, install, parseAddress, readInstallation, serverCommand, tablesFile, withDatabase } = postgres
+const { install, parseAddress, readInstallation, tablesFile, withDatabase } = postgres
 const SCHEMA_OF_0_4 = 2
 const SCHEMA_OF_0_7 = 5
 const PROCEDURE = 'Upgrade a stopped cluster'
@@ -46,30 +46,13 @@ async function unpacked(version: number) {
   const sample = JSON.parse(readFileSync(join(folder.path, 'sample.json'), 'utf8')) as PostgresSample
   const { regions } = JSON.parse(readFileSync(join(data, 'meridian-world.json'), 'utf8')) as { regions: string[] }
   const servers = regions.map((region) => join(data, 'state', region, 'postgres'))
-  const major = Number(readFileSync(join(servers[0], 'data/PG_VERSION'), 'utf8'))
-  const programs = findPostgres().find((each) => each.major === major)
-  if (programs === undefined)
-    throw new Error(`the stored databases need PostgreSQL ${major}: add it to MERIDIAN_POSTGRES`)
+  const programs = programsOf(servers[0])
   return Object.assign(folder, { data, sample, tables: tablesFile.parse(sample.tables), regions, servers, programs })
 }
 
 type Stored = Awaited<ReturnType<typeof unpacked>>
 
-/** Starts a stored database without Meridian's processes. Its `url` has the agent's role. */
-async function startAlone({ data, programs }: Stored, folder: string) {
-  const { command, args, cwd, account } = serverCommand(join(programs.bin, 'postgres'), folder)
-  if (account) execFileSync('chown', ['-R', `${account.uid}:${account.gid}`, folder])
-  const port = /^port = '(\d+)'/m.exec(readFileSync(join(folder, 'data/postgresql.conf'), 'utf8'))?.[1]
-  const url = `postgres://meridian@127.0.0.1:${port}/shop?password_file=${join(data, 'postgres/password')}`
-  const child = serverProcess('postgres', command, args, cwd, {}, account)
-  child.spawn()
-  const stop = async (): Promise<void> => {
-    if (child.running) process.kill(child.pid, 'SIGINT')
-    await waitFor('PostgreSQL has ended', () => !child.running, { diagnose: child.logs })
-  }
-  await waitFor('PostgreSQL answers', () => sqlAt(url, 'select'), { diagnose: child.logs })
-  return { url, port, [Symbol.asyncDispose]: stop }
-}
+const startAlone = ({ data }: Stored, folder: string) => startStoredServer(folder, join(data, 'postgres/password'))
 
 async function expectRefusals({ data }: Stored, urls: readonly string[]): Promise<void> {
   await withDatabase(parseAddress(urls.at(-1)), async (db) => {
@@ -105,9 +88,22 @@ const rowVersions = (urls: readonly string[]): Promise<unknown> =>
 async function upgradeDatabases(stored: Stored, version: number): Promise<unknown> {
   await using running = new AsyncDisposableStack()
   const urls: string[] = []
-  for (const folder of stored.servers) urls.push(running.use(await startAlone(stored, folder)).url)
+  for (const folder of stored.servers) urls.push(running.use(await startAlone(stored, folder)).url('meridian'))
   if (version <= SCHEMA_OF_0_7) await expectRefusals(stored, urls)
-  const { code, out, err } = await meridian(stored.data, 'postgres', 'install', '--claims', 'on', ...urls)
+  const checked = await meridian(stored.data, 'postgres', 'check', '--json', '--no-streams', ...urls)
+  for (const [at, { findings }] of (JSON.parse(checked.out) as { databases: postgres.Checked[] }).databases.entries()) {
+    for (const sql of findings.flatMap(({ severity, fix }) => (severity === 'refused' ? fix : [])))
+      await sqlAt(urls[at], sql, 'postgres')
+  }
+  const { code, out, err } = await meridian(
+    stored.data,
+    'postgres',
+    'install',
+    '--no-streams',
+    '--claims',
+    'on',
+    ...urls,
+  )
   expect(code, out + err).toBe(0)
   await expectNewInstallation(stored, urls[1])
   return await rowVersions(urls)
@@ -184,7 +180,7 @@ it('the manual restores a dump of 0.7.0 with its claims', SLOW, async () => {
   const dump = `PGPASSWORD=${password} pg_dump --port ${old.port} --no-subscriptions`
   await shell(server, `${dump} -Fc -f shop.dump shop; ${dump} -f shop.sql shop`)
   const claimsAt = (url: string) => sqlAt(url, 'table meridian.claim order by 1, 2', 'meridian')
-  const claims = await claimsAt(old.url)
+  const claims = await claimsAt(old.url('meridian'))
   expect(claims.length).toBeGreaterThan(12)
 
   const empty = 'dropdb --if-exists --force shop; createdb --owner meridian shop'

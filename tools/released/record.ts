@@ -9,6 +9,7 @@ import { tempDir } from '../../packages/testkit/src/index.ts'
 import { store, storedVersions } from './archive.ts'
 import { commandFields, routeFields } from './json-fields.ts'
 import { whileUp } from './lab-of.ts'
+import { storeMachine } from './machine-sample.ts'
 import { postgresFields } from './postgres-fields.ts'
 import { storePostgres } from './postgres-sample.ts'
 import { BASE_PORT, writeSample } from './sample-data.ts'
@@ -42,3 +43,4 @@ const image = join(import.meta.dirname, 'proto.binpb')
 execFileSync(join(ROOT, 'node_modules/.bin/buf'), ['build', join(home, 'proto'), '--exclude-source-info', '-o', image])
 addToSnapshot('postgres-fields', await postgresFields(home))
 if (!storedVersions('schema').includes(schema)) await storePostgres(home, schema)
+if (!storedVersions('machine').includes(format)) await storeMachine(home, format)

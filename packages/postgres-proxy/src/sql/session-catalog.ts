@@ -1,6 +1,5 @@
 import { statement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
-import { unlessRefused } from '../wire/sql-error.ts'
 import { SETTING_BYTES_MAX, SETTINGS_MAX } from './effects.ts'
 import type { KeyFunctions } from './effects.ts'
 
@@ -50,9 +49,7 @@ export class SessionCatalog {
 
   /** Loads the catalog. @param server a connection of the proxy itself @throws as `ServerConnection.ask` */
   async read(server: ServerConnection, signal: AbortSignal): Promise<void> {
-    const ask = (...questions: Buffer[]): Promise<Row[]> => server.ask(questions, signal)
-    // Meridian's schema of an earlier release cannot list its local tables.
-    const rows = (await ask(FUNCTIONS, TABLES).catch(unlessRefused)) ?? (await ask(FUNCTIONS))
+    const rows = await server.ask([FUNCTIONS, TABLES], signal)
     this.isRead = true
     this.#found = undefined
     this.#setters = rows.filter(([kind]) => kind === 'function').map(([, name, set]) => [bytesOf(name), bytesOf(set)])

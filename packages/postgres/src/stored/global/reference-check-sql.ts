@@ -33,7 +33,6 @@ export const OWNED_RANGES = `meridian.shard where id is null or state <> 'closed
 
 /**
  * SQL for whether an agent that answers checks has run in this database. Such an agent draws the first ticket when it starts.
- * During an upgrade, the agent may still be of release 0.7.0, which answers none.
  */
 const HAS_CHECKER = `pg_sequence_last_value('meridian.check_tickets') is not null`
 /** What such an agent runs when it starts. */
