@@ -1,5 +1,5 @@
 import { statement } from '../server-connection.ts'
-import type { Row, ServerConnection } from '../server-connection.ts'
+import type { ServerConnection } from '../server-connection.ts'
 import { SETTING_BYTES_MAX, SETTINGS_MAX } from './effects.ts'
 import type { KeyFunctions } from './effects.ts'
 

@@ -50,8 +50,7 @@ function requestOf(hash: string, holder: string | null, writers = [holder]): Req
   const document = JSON.stringify({ changes: [{ schema: 'meridian', table: 'claim', ...images, writers }] })
   return { id: randomUUID(), document, tenant: '57', hasOnlyClaims: true, isMerged: true } as Request
 }
-const prepare = (request: Request, through = link) =>
-  through.prepare(request, false, () => Promise.reject(new Error('old')))
+const prepare = (request: Request, through = link) => through.prepare(request, false)
 const holderOf = (hash: string) => value(home, 'select tenant from meridian.claim where hash = $1', [hash])
 
 /** Returns the outcome, or the SQLSTATE of the refusal. */

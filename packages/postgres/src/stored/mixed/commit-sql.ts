@@ -301,7 +301,7 @@ begin
   if jsonb_path_exists(document, ${CLAIM_CHANGES}) then perform meridian.check_claim_doubts(); end if;
   -- PREPARE TRANSACTION is not replicated, and a synchronous standby may be waiting for the origin's transaction.
   perform meridian.durable();
-  if coalesce(document -> 'referenced', document -> 'parents') <> '[]' then
+  if document -> 'referenced' <> '[]' then
     for query in select meridian.required_parents(document) loop
       execute query into is_there;
       if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
