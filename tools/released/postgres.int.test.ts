@@ -142,11 +142,11 @@ it.each(storedVersions('schema'))(
     const until = untilWith({ timeoutMs: PATIENCE.timeout, everyMs: PATIENCE.interval, diagnose: () => '' })
     expect(ledgerIds(await lostIn({ until, command }))).toEqual(sample.lost)
 
-    // The first region has been a standby since its return, and must now be able to own a range.
+    // The first region is a standby by now, and gets its range back.
     await run('upgrade', 'finalize')
-    await run('range', 'transfer', 'shop/42', '--to', regions[0])
-    await writeLedger(urls.slice(0, 1), 42, 'upgraded')
-    await writeLedger(urls, 7, 'upgraded')
+    await run('region', 'return', regions[0])
+    await writeLedger(urls.slice(0, 1), 7, 'upgraded')
+    await writeLedger(urls, 42, 'upgraded')
     const written = (id: string) => () =>
       Promise.all(
         urls.map(async (url) => (await sqlAt(url, `select from ledger where id = '${id}'`, 'postgres')).length),
