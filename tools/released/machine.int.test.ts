@@ -1,4 +1,4 @@
-import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { regionPorts } from '../../packages/deploy/src/index.ts'
@@ -23,20 +23,26 @@ it.skipIf(leftOut !== '').each(storedVersions('machine'))(
     mkdirSync(folder)
     unpack('machine', format, folder)
     const recordedIn = readFileSync(join(folder, 'recorded-in'), 'utf8')
-    for (const file of globSync(join(folder, '{state,config}/**/*.{yaml,json}')))
+    for (const file of globSync(join(folder, '{state,config}/**/*.{yaml,json,conf,env}')))
       writeFileSync(file, readFileSync(file, 'utf8').replaceAll(recordedIn, folder))
     const meridian = async (line: string): Promise<string> => {
       const { code, out, err } = await machines.run('first', ...line.split(' '))
       if (code !== 0) throw new Error(`meridian ${line}: ${out}${err}`)
       return out
     }
+    // The keys are not stored, so the machine gets new ones.
+    for (const name of ['certs', 'tls']) rmSync(join(folder, 'state', name), { recursive: true })
     await meridian('certs init')
     await meridian('certs enroll us-east --host h1')
 
     await using server = await startStoredServer(join(folder, 'database'), join(folder, 'password'))
     await meridian('postgres install shop')
+    // It runs until the machines are disposed of.
+    let ended: unknown
+    void machines.run('first', 'region', 'up').then((result) => (ended = result))
+    const giveUp = (): string | undefined => (ended === undefined ? undefined : JSON.stringify(ended))
+    await waitFor('the end of the upgrade', () => meridian('upgrade finalize'), { ...PATIENCE, giveUp })
     await meridian('join --yes')
-    await waitFor('the end of the upgrade', () => meridian('upgrade finalize'), PATIENCE)
 
     const proxy = server.url('app').replace(server.port, String(regionPorts(BASE_PORT, 0).proxy(1)))
     const url = `${proxy}&sslmode=verify-ca&sslrootcert=${join(folder, 'state/certs/root.crt')}`
