@@ -98,7 +98,7 @@ it('a process that hangs keeps its last count, and is not asked again', async ()
   expect(asked).toHaveLength(2)
 })
 
-it('starts after a crash, which has left its socket', async () => {
+it('starts after a crash has left its socket file', async () => {
   const port = await freePort()
   await writeFile(join(SOCKETS, `127.0.0.1:${port}-1.sock`), '')
   await using first = await startProcess(port, 1)

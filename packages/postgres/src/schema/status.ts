@@ -2,7 +2,7 @@ import type { Database } from '../db/connection.ts'
 import { BASE_LOCKS } from '../stored/fence/fence-sql.ts'
 import { errorCountSql } from '../stored/sql/error-count.ts'
 import type { Mark, Stream } from '../stored/state.ts'
-import { AGENT_LOCK } from '../streams/agent-lock.ts'
+import { AGENT_LOCK } from '../stored/fence/locks.ts'
 
 // Reads how far one database is in a schema change.
 //
