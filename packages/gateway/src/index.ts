@@ -1,8 +1,5 @@
-export { consoleFiles } from './console/files.ts'
 export { consoleLogin, loginHeaders } from './console/login.ts'
-export type { ApiHost } from './api/api-host.ts'
 export { listenApi } from './api/listener.ts'
-export { pageRefusal } from './page-refusal.ts'
 export { holdersOf } from './routes/http-access.ts'
 export { listenerOf } from './http-app.ts'
 export { monitoringApp } from './monitoring-app.ts'

@@ -1,6 +1,5 @@
 export { aborted, unlessAborted } from './aborted.ts'
 export { calledBy, callOrigin } from './caller.ts'
-export type { CallOrigin } from './caller.ts'
 export { lifeLeftMs, whileOpen } from './tls/certificate-end.ts'
 export { whileTrusted } from './tls/certificate-end.ts'
 export { hasRetiredRoot } from './tls/tls-identity.ts'

@@ -7,16 +7,8 @@ export type { DatabaseAddress } from './db/address.ts'
 export { connect, passwordOf, rows, tlsOf, transaction, value, withDatabase } from './db/connection.ts'
 export { IS_FULL_FOR_OTHERS_SQL } from './db/connection-slots.ts'
 export type { ConnectOptions, Database } from './db/connection.ts'
-export {
-  closeShard,
-  fencedShards,
-  freezeShard,
-  openShard,
-  removeShard,
-  renewLease,
-  unclaimedRanges,
-} from './stored/fence/fence.ts'
-export type { DrainOptions, FencedShard, LeaseLeft } from './stored/fence/fence.ts'
+export { closeShard, fencedShards, freezeShard, openShard, renewLease, unclaimedRanges } from './stored/fence/fence.ts'
+export type { DrainOptions } from './stored/fence/fence.ts'
 export { DRAINED_LOCKS, IS_APPLICATION_LOCK, PROXY_LOCKS, WAITER_LOCKS } from './stored/fence/locks.ts'
 export { MIXED } from './stored/mixed/protocol.ts'
 export { MIXED_HOLD } from './stored/mixed/hold-sql.ts'
@@ -40,13 +32,13 @@ export type { SkippedIndex } from './stored/claims/unique-index-sql.ts'
 export { switchClaims } from './setup/install/claims.ts'
 export { agentGrants } from './setup/install/agent-role.ts'
 export { install, installSteps } from './setup/install/install.ts'
-export { ddlGuardStep, hasDdlGuard } from './setup/install/ddl-guard.ts'
+export { hasDdlGuard } from './setup/install/ddl-guard.ts'
 export { UPDATE_OF_STEP } from './setup/install/update-of.ts'
 export { END_BLOCKER_SQL } from './stored/sql/blocker-sql.ts'
 export { assertUpgradable } from './setup/migrate/migrate.ts'
 export { findInstallation, readInstallation, tooOld } from './stored/installation.ts'
 export type { Installation } from './stored/installation.ts'
-export { keyOfTenant, rangeCondition, tenantsIn } from './db/keys.ts'
+export { keyOfTenant, tenantsIn } from './db/keys.ts'
 export type { KeyType } from './db/keys.ts'
 export { observe } from './stored/observe.ts'
 export { countStreams } from './stored/installation.ts'
@@ -61,9 +53,9 @@ export { parameterGrants } from './db/providers.ts'
 export { formatTable, quoteName, quoteTable, quoteText } from './db/quoting.ts'
 export type { QualifiedName } from './db/quoting.ts'
 export { tablesFile } from './db/tables-file.ts'
-export { viaColumns, viaOf } from './db/tables-file.ts'
-export type { ShardedTable, Tables } from './db/tables-file.ts'
-export type { DirectoryTable } from './db/tables-file.ts'
+export { viaColumns } from './db/tables-file.ts'
+export type { Tables } from './db/tables-file.ts'
+
 export * from './agent/index.ts'
 export { PAUSE_CHANNEL } from './stored/pause.ts'
 export { check } from './setup/check/check.ts'

@@ -1,5 +1,4 @@
 export { StoreLostError } from '@meridian/store'
-export { ControlMeter } from './tax/control-meter.ts'
 export type { AuditFile } from './audit/audit-archive.ts'
 export type { MetricSources, OperationMetrics, RegionServerPorts } from './ports.ts'
 export type { ServerFacts } from './server-facts.ts'

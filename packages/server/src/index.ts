@@ -1,6 +1,4 @@
 export { countBuffersAsHeap } from './heap.ts'
-export { openLog } from './log.ts'
-export { MAIN, PROTO_DIR } from './paths.ts'
+export { MAIN } from './paths.ts'
 export { meridianProgram } from './program.ts'
-export { systemPorts } from './region-server.ts'
 export { regionLacks, worldDefaults } from './world.ts'

@@ -6,15 +6,13 @@ export type { Duty } from './coordinate.ts'
 export { electionPrefix } from './election-key.ts'
 export type { Leader, Leadership } from './election.ts'
 export { guardedTxn } from './guarded-txn.ts'
-export { checkTxn, StoreLimits } from './limits.ts'
+export { checkTxn } from './limits.ts'
 export { observeLeader, watchLeader } from './observe-leader.ts'
-export type { WatchLeaderOptions } from './observe-leader.ts'
 export { cutStore } from './stamp-cut.ts'
-export type { StampCut } from './stamp-cut.ts'
 export { resetStamp } from './stamp-reset.ts'
 export { StampedStore } from './stamped-store.ts'
 export type { Auditor } from './stamped-store.ts'
-export { StampedWriter, stampedTxn, StoreLostError } from './stamped-writer.ts'
+export { StampedWriter, StoreLostError } from './stamped-writer.ts'
 export { TXN_OPERATIONS_MAX, VALUE_BYTES_MAX } from './store.ts'
 export { causeOf } from './trace-causes.ts'
 export { unchanged } from './unchanged.ts'
@@ -24,7 +22,6 @@ export type {
   LeaseId,
   Listing,
   ListOptions,
-  MemberChange,
   Operation,
   ReadOptions,
   RecordChange,

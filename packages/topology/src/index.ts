@@ -2,14 +2,13 @@ export {
   auditRecordId,
   chainEnd,
   chainLine,
-  ChainCheck,
   EMPTY_CHAIN,
   parseAuditLine,
   regionalLogName,
 } from './audit/audit-chain.ts'
-export type { AuditEntry, AuditLine, ChainEnd } from './audit/audit-chain.ts'
+export type { AuditLine, ChainEnd } from './audit/audit-chain.ts'
 export { openCheckpoint, rootsIn, signCheckpoint } from './audit/audit-checkpoint.ts'
-export type { AuditCheckpoint, SignedCheckpoint, Signer } from './audit/audit-checkpoint.ts'
+export type { Signer } from './audit/audit-checkpoint.ts'
 export { regionOfLogName } from './audit/audit-chain.ts'
 export { leaderChanges } from './audit/audit-page.ts'
 export { EVENT_PREFIXES, EVENTS_PREFIX, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX } from './records/records.ts'
@@ -17,18 +16,10 @@ export { AuditGaps } from './audit/audit-gaps.ts'
 export type { AuditGap } from './audit/audit-gaps.ts'
 export { changesText, gapText, isCalledBy, isPartOf, rangeOfChange, timeOf } from './audit/audit-reading.ts'
 export { AuditVerifier } from './audit/audit-verify.ts'
-export type { AuditCopy, AuditFinding, AuditReport } from './audit/audit-verify.ts'
+export type { AuditFinding, AuditReport } from './audit/audit-verify.ts'
 export { auditRecord } from './audit/audit-record.ts'
-export type { AuditChange, AuditedWrite, AuditFields, AuditOrigin, AuditRecord } from './audit/audit-record.ts'
-export {
-  ADDRESS_BYTES_MAX,
-  hostOf,
-  HTTP_PORT_OFFSET,
-  httpAddressOf,
-  isAddress,
-  isLoopback,
-  isProxied,
-} from './address.ts'
+export type { AuditChange, AuditFields, AuditRecord } from './audit/audit-record.ts'
+export { hostOf, HTTP_PORT_OFFSET, httpAddressOf, isAddress, isLoopback, isProxied } from './address.ts'
 export { certificatesIn, isTrusted } from './certificate-chain.ts'
 export { evenBounds } from './keys/even-bounds.ts'
 export {
@@ -51,7 +42,7 @@ export {
   valueOf,
   valuesIn,
 } from './parameters/parameter-set.ts'
-export type { ParameterChange, ParameterSet, ParameterValues } from './parameters/parameter-set.ts'
+export type { ParameterSet, ParameterValues } from './parameters/parameter-set.ts'
 export { makeParameterVersion, parameterSubject, readParameterSet } from './parameters/parameter-version.ts'
 export { inForceText, parseInForce } from './parameters/value-in-force.ts'
 export type { ValueInForce } from './parameters/value-in-force.ts'
@@ -88,10 +79,8 @@ export {
   operationId,
   parseShardId,
   poolName,
-  RANGE_ID_MAX,
   rangeId,
   regionId,
-  SHARD_ORDINAL_MAX,
   shardId,
   shardIdParts,
   zoneId,
@@ -110,13 +99,11 @@ export {
   tokensEqual,
   ZERO_TOKEN,
 } from './token.ts'
-export type { Epoch, Generation, Incarnation, NodeEpoch, Revision, Token } from './token.ts'
+export type { Generation, Incarnation, NodeEpoch, Revision, Token } from './token.ts'
 export {
   BUDGET_MS_MAX,
   FAILOVER_POLICIES,
-  policyComplaint,
   RANGE_STATUSES,
-  rangeComplaint,
   rangeIsOpen,
   replicasOf,
   replicationComplaint,
@@ -138,13 +125,9 @@ export { hasOpenMerge, isMerging, withoutMerge } from './pages/shard-merge.ts'
 export type { MergeStep } from './pages/shard-merge.ts'
 export type { FailoverPolicy, RangeDescriptor, RangeStatus, ReplicationPolicy } from './ranges/range-descriptor.ts'
 export {
-  PAGE_ROLES,
   hasQuorum,
   nodesOfShard,
-  pageComplaint,
-  pagesOverlapping,
   REPLICAS_MAX,
-  SHARD_STATUSES,
   shardAt,
   shardCount,
   shardEnd,
@@ -152,24 +135,12 @@ export {
   SHARDS_PER_PAGE_MAX,
   shardToken,
 } from './pages/page.ts'
-export type {
-  AssignedShard,
-  Freeze,
-  LeaderlessShard,
-  Page,
-  PageRole,
-  ReplicaChange,
-  Shard,
-  ShardPlacement,
-  ShardStatus,
-} from './pages/page.ts'
+export type { AssignedShard, Page, PageRole, ReplicaChange, Shard, ShardPlacement } from './pages/page.ts'
 export {
   DISPLAY_NAME_CHARS_MAX,
   canGetReplicas,
   hasRoom,
   NODE_CAPACITY_MAX,
-  NODE_DUTIES,
-  NODE_STATUSES,
   nodeComplaint,
   nodeRefusal,
   refusalText,
@@ -184,7 +155,6 @@ export {
   meetsSchema,
   nodeSchemaObjection,
   regionSchemaObjection,
-  schemaOf,
   schemasComplaint,
   shardsWithoutSchema,
 } from './ranges/min-schema.ts'
@@ -194,7 +164,7 @@ export { expectedNodeCodec } from './nodes/expected-node.ts'
 export type { ExpectedNode } from './nodes/expected-node.ts'
 export { EXPECTED_PREFIX, expectedKey } from './records/records.ts'
 export { nodeNumber, numberedNode } from './nodes/node-numbers.ts'
-export type { NodeDuty, NodeRecord, NodeStatus, RegionRecord, ServerRelease } from './nodes/node-record.ts'
+export type { NodeDuty, NodeRecord, RegionRecord } from './nodes/node-record.ts'
 export {
   comparePositions,
   GLOBAL_STREAM,
@@ -249,7 +219,6 @@ export {
   encodeRegion,
   encodeStamp,
   keyField,
-  stampField,
 } from './records/record-codec.ts'
 export {
   absentAs,
@@ -263,7 +232,7 @@ export {
   RecordCodec,
   text,
 } from './records/json-record.ts'
-export type { Field, Fields } from './records/json-record.ts'
+export type { Field } from './records/json-record.ts'
 export { decodePage, encodePage, packedOf, pageOfPacked, withLeaders } from './pages/page-codec.ts'
 export {
   changedPlaces,
@@ -289,17 +258,11 @@ export {
   restoreFloor,
   nextIncarnationRecord,
 } from './records/region-store.ts'
-export type {
-  ObservedStore,
-  RegionStoreRecord,
-  RegionStoreState,
-  StoreIdentity,
-  StoreStep,
-} from './records/region-store.ts'
+export type { ObservedStore, RegionStoreRecord, StoreIdentity, StoreStep } from './records/region-store.ts'
 export { RangeMap } from './ranges/range-map.ts'
 export type { RangePlace } from './ranges/range-map.ts'
 export { decodeOpening, encodeOpening } from './ranges/opening.ts'
-export type { Opening, OpeningBounds } from './ranges/opening.ts'
+export type { OpeningBounds } from './ranges/opening.ts'
 export {
   allowedRegions,
   checkResidency,
@@ -313,26 +276,8 @@ export type { Residency } from './ranges/residency.ts'
 export { withResidency } from './ranges/residency-changes.ts'
 export type { SetResidencyCommand } from './ranges/residency-changes.ts'
 export { decideOwnership } from './ranges/ownership.ts'
-export type {
-  ActivateCommand,
-  AssignCommand,
-  Assignment,
-  CreateKeyspaceCommand,
-  OwnershipCommand,
-} from './ranges/ownership.ts'
-export type {
-  AbortTransferCommand,
-  BeginTransferCommand,
-  CommitTransferCommand,
-  FreezeTransferCommand,
-  SetPolicyCommand,
-  SetReplicationCommand,
-  TakeOverCommand,
-  Taking,
-  TransferCommand,
-} from './ranges/ownership-moves.ts'
-export type { SplitCommand } from './ranges/cuts.ts'
-export type { MergeCommand } from './ranges/joins.ts'
+export type { Assignment, OwnershipCommand } from './ranges/ownership.ts'
+export type { Taking } from './ranges/ownership-moves.ts'
 export { mayVanish } from './ranges/joins.ts'
 export { batchWeight, RANGES_PER_COMMIT_MAX } from './ranges/ownership-rules.ts'
 export { OWNERSHIP_BATCH_MAX } from './ranges/ownership-rules.ts'
@@ -341,7 +286,6 @@ export type {
   OwnershipChange,
   OwnershipContext,
   OwnershipDecision,
-  OwnershipRefusal,
 } from './ranges/ownership-rules.ts'
 export { isAtOneSite, sitesOf } from './ranges/sites.ts'
 export type { SiteOf } from './ranges/sites.ts'
@@ -365,7 +309,7 @@ export { adoptPages, designatedLeader, failOver, handOver, openPage } from './pa
 export type { PageDecision } from './pages/page-decision.ts'
 export { abortMove, beginMove, finishMove, joinMove, replicasAfter } from './pages/shard-moves.ts'
 export type { ReplicaStep } from './pages/shard-moves.ts'
-export { MapDigest, recordDigest } from './records/digest.ts'
+export { MapDigest } from './records/digest.ts'
 export { longestLeaseMs, UNRECORDED_LEASE_MS, waitMsOf } from './lease-wait.ts'
 export type { Grant } from './lease-wait.ts'
 export { changeSettings, decodeSettings, encodeSettings, SETTINGS_KEY } from './records/shared-settings.ts'
@@ -415,3 +359,7 @@ export { FOLLOWED_PREFIX } from './records/records.ts'
 export { PAYLOAD_PREFIX, referencedDigest, referenceTo } from './records/payload.ts'
 export { SAFE_DEFAULTS_VERSION } from './release.ts'
 export { homeRangeEnd, isHomeOnly } from './ranges/home-range.ts'
+/** @public The declarations of other packages name these types. */
+export type { SignedCheckpoint } from './audit/audit-checkpoint.ts'
+/** @public */
+export type { Epoch } from './token.ts'

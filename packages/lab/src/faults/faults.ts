@@ -1,4 +1,4 @@
-import type { LabFault, Link, Processes, Promotion, StartedFault, StartFault } from '@meridian/drill/faults/fault'
+import type { LabFault, Link, Processes, Promotion, StartedFault } from '@meridian/drill/faults/fault'
 import { unlessAborted } from '@meridian/loop'
 import { MeridianError, messageOf } from '@meridian/topology'
 import type { Links } from '../links.ts'
@@ -231,11 +231,3 @@ export class Faults implements Disposable {
     work.catch((error: unknown) => this.#parts.note(messageOf(error)))
   }
 }
-
-/** The faults of a cluster that runs in this process. */
-export const worldFaults =
-  ({ faults }: { readonly faults: Faults }): StartFault<LabFault> =>
-  async (fault, forMs, signal) => {
-    signal.throwIfAborted()
-    return faults.begin(fault, forMs)
-  }

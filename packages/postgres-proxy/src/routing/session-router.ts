@@ -267,7 +267,7 @@ export class SessionRouter implements RouterView {
 
   /** Notes a statement that runs in a database that does not own every tenant, and sets up the checks that its result needs. */
   #noteRuns(statement: Statement, analysis: StatementAnalysis, route?: Route, pending?: PendingStatement): void {
-    const { destinations, server, tenancy, recorder, transaction } = this.session
+    const { destinations, server, recorder, transaction } = this.session
     const copy = destinations.copyAt(server.address)
     if (copy?.view === undefined) return
     this.#transaction.noteRuns(statement, analysis, copy.view)

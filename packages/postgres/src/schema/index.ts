@@ -3,7 +3,6 @@
 // Importing this module loads PostgreSQL's parser, so only the commands that need the parser import it.
 export { readFolder } from './apply/folder.ts'
 export type { Folder } from './apply/folder.ts'
-export { pendingIn } from './apply/pending.ts'
 export { baselineOf, filesUpTo, planFolder } from './apply/plan-folder.ts'
 export type { FolderPlan } from './apply/plan-folder.ts'
 export type { Plan, PlannedStatement } from './apply/plan-version.ts'

@@ -1,6 +1,6 @@
 import { ERASURE_SECRET_KEY, erasureCodec } from '@meridian/global'
 import { unchanged } from '@meridian/store'
-import type { Guard, Operation, Store, StoreRecord } from '@meridian/store'
+import type { Guard, Operation, Store } from '@meridian/store'
 import { MeridianError } from '@meridian/topology'
 import { ErasureSeal, isSealed, newErasureSecret, plainKey } from './erasure-seal.ts'
 import type { Stored, TenantName } from './erasure-seal.ts'

@@ -11,13 +11,6 @@ export const SHARDS_PER_PAGE_MAX = 512
 export const REPLICAS_MAX = 7
 
 /**
- * - `assigned`: `leader` may serve once it has sealed a write quorum under the shard's token.
- * - `leaderless`: no replica was up that could lead, so no node serves the shard.
- */
-export const SHARD_STATUSES = ['assigned', 'leaderless'] as const
-export type ShardStatus = (typeof SHARD_STATUSES)[number]
-
-/**
  * A change of a shard's replicas, one node at a time.
  *
  * - `joining`: `node` of this region gets the log like a replica in a standby region, but counts for no quorum yet.
