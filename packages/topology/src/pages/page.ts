@@ -34,6 +34,7 @@ interface ShardFacts {
   readonly origin?: ShardId
 }
 
+/** `leader` may serve once it has sealed a write quorum under the shard's token. */
 export interface AssignedShard extends ShardFacts {
   readonly status: 'assigned'
   /** One of `replicas`. */
@@ -42,6 +43,7 @@ export interface AssignedShard extends ShardFacts {
   readonly leaderNodeEpoch: NodeEpoch
 }
 
+/** No replica was up that could lead, so no node serves the shard. */
 export interface LeaderlessShard extends ShardFacts {
   readonly status: 'leaderless'
 }
