@@ -17,8 +17,8 @@ import { grpcTransport } from '@meridian/rpc'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
 import { freePort, onFreePorts, startTcpCutter, tempDir } from '@meridian/testkit'
 import type { TcpCutter } from '@meridian/testkit'
-import { messageOf, nodeId, poolName, regionId, zoneId } from '@meridian/topology'
-import type { NodeId } from '@meridian/topology'
+import { messageOf, nodeId, poolName, regionId, RELEASE, zoneId } from '@meridian/topology'
+import type { NodeId, Release } from '@meridian/topology'
 import { afterAll, beforeAll, vi } from 'vitest'
 import { dropSlot, removeStreams } from '../../packages/postgres/src/stored/remove-streams.ts'
 import { systemPorts } from '../../packages/server/src/region-server.ts'
@@ -60,6 +60,8 @@ export interface RegionsOptions {
   readonly prepare?: (databases: readonly TestDatabase[]) => Promise<void>
   /** Starts the first agent of each site, such as one of another release. */
   readonly firstAgent?: Pick<typeof PostgresAgent, 'start'>
+  /** What the region servers call themselves. Its format is the cluster version. */
+  readonly release?: Release
   readonly unfollowGraceMs?: number
   readonly timing?: Partial<ProcessConfig['timing']>
   readonly agent?: (name: Name) => Partial<PostgresAgentConfig>
@@ -403,7 +405,7 @@ async function startControlPlane(
   stack: AsyncDisposableStack,
   logger: (name: string) => Logger,
   broken: string[],
-  { unfollowGraceMs = UNFOLLOW_GRACE_MS, timing }: RegionsOptions,
+  { release = RELEASE, unfollowGraceMs = UNFOLLOW_GRACE_MS, timing }: RegionsOptions,
 ) {
   const { path } = stack.use(await tempDir('postgres-regions-'))
   const addresses = new Map<Name, string>()
@@ -467,7 +469,7 @@ async function startControlPlane(
     let isPlanned = false
     const isStopPlanned = (): boolean => isPlanned
     const limits = { unfollowGraceMs }
-    const server = await startRegionServer({ config, place, ports, log, onFailure, limits, isStopPlanned })
+    const server = await startRegionServer({ config, place, ports, log, onFailure, release, limits, isStopPlanned })
     running.use(server)
     stops.set(name, (how) => {
       isPlanned = how === 'planned'
