@@ -348,6 +348,8 @@ begin
     answer := convert_from(received, 'UTF8')::jsonb;
   end if;
   if answer is null or answer ? 'reason' then
+    -- The row may be one of a restricted tenant.
+    perform meridian.hush();
     raise exception using errcode = case when meridian.would_be_caught('57P03') then 'P0004' else '57P03' end,
       message = pg_catalog.concat(format('meridian: the row to which %s refers by %I may be in another region, but %s', root, key_name,
         coalesce(answer ->> 'reason', 'the agent of this database has not looked for it in time')), case when meridian.would_be_caught('57P03') then pg_catalog.format(' (SQLSTATE %s)', '57P03') end), constraint = key_name, hint = 'Run the transaction again later. See: meridian status';

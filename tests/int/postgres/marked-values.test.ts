@@ -30,7 +30,7 @@ const MORE = `create table leads (id bigserial primary key, tenant bigint, body 
   create table drafts (id bigserial primary key, tenant bigint not null default 57, body text);
   create table mails (id bigserial primary key, tenant bigint not null, body text);
   create function assign() returns trigger language plpgsql as $$ begin new.tenant := 57; return new; end $$;
-  create trigger assign before insert on mails for each row execute function assign()`
+  create trigger zzz_assign before insert on mails for each row execute function assign()`
 
 beforeAll(async () => {
   const tables = ['accounts', 'members', 'leads', 'drafts', 'mails', 'orders', { name: 'lines', via: 'order' }]
@@ -209,6 +209,14 @@ describe('with the functions of a superuser', () => {
     peer.end()
     const deleted = await (await proxies.us.connect()).query('delete from leads where tenant is null')
     expect(deleted.rowCount).toBe(1)
+  })
+
+  it('a child leaves no value if its parent cannot be looked for', async () => {
+    const [app, mark] = [await regions.us.database.session(), markFor('a child')]
+    await regions.us.stopAgent('planned')
+    expect(await failure(app, `insert into lines ("order", body) values (570, '${mark}')`)).toMatch(/^57P03/)
+    await regions.us.startAgent()
+    expect(await storedIn('us')).toEqual([])
   })
 
   it('a session logs its errors again after a refusal', async () => {

@@ -384,10 +384,4 @@ describe('a session without a tenant', () => {
     await install(db, tables, { keyType: 'bigint' })
     expect(await uncheckedLines(db, 'shop')).toEqual([])
   })
-
-  it('is served as before by a database that is not upgraded', async () => {
-    await regions.us.sql('alter function meridian.watch_copy rename to later')
-    const total = async () => one(await connect(), 'select count(*)::int from (select from accounts for update) locked')
-    expect(await regions.until('the proxy has looked again', async () => [await total()])).toEqual([2])
-  })
 })

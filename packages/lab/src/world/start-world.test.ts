@@ -20,7 +20,7 @@ test('a world uses the round trips that its topology names, and checks them befo
   await mkdir(dirname(wan))
   await writeFile(wan, 'from,to,ms\nus-east-1,eu-west-1,70.5\nus-east-1,ap-southeast-1,235.8\n')
   await expect(startWorld({ ...options, topologyFile })).rejects.toThrow(
-    `${wan}:3:11 the round trip of eu-west-1 and ap-southeast-1 is missing`,
+    `${wan}:3 the round trip of eu-west-1 and ap-southeast-1 is missing`,
   )
   expect(await readdir(folder.path)).toEqual(['topology.yaml', 'wan'])
 })

@@ -83,7 +83,13 @@ export interface Relation extends QualifiedName {
   readonly indexes: readonly UniqueIndex[]
   readonly foreignKeys: readonly ForeignKey[]
   /** `enabled` is `tgenabled`. `isOurs` marks Meridian's triggers, whose functions are in the schema `meridian`. */
-  readonly triggers: readonly { readonly name: string; readonly enabled: string; readonly isOurs: boolean }[]
+  readonly triggers: readonly {
+    readonly name: string
+    readonly enabled: string
+    readonly isOurs: boolean
+    /** It fires before each inserted row. */
+    readonly isBeforeInsert: boolean
+  }[]
 }
 
 /** The foreign key that a `via` column of the tables file stands for. */
@@ -204,7 +210,7 @@ const FOREIGN_KEYS = `
          confdeltype not in ('a', 'r') as "hasDeleteAction"
   from pg_constraint k where k.conrelid = c.oid and k.contype = 'f' and k.conparentid = 0 order by 1`
 const TRIGGERS = `
-  select tgname as name, tgenabled as enabled, (select nspname = 'meridian' from pg_proc p
+  select tgname as name, tgenabled as enabled, tgtype & 7 = 7 as "isBeforeInsert", (select nspname = 'meridian' from pg_proc p
            join pg_namespace home on home.oid = pronamespace where p.oid = tgfoid) as "isOurs"
   from pg_trigger where tgrelid = c.oid and not tgisinternal`
 

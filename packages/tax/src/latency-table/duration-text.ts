@@ -14,7 +14,8 @@ export const unitIn = (text: string): number | undefined =>
     .find((unit) => unit !== undefined)
 
 /** Whether a cell says that it has no value. */
-export const isAbsent = (text: string): boolean => /^([-–—]*|[.*?x]|#?n\/?a|\.?nan|null|none|self|timeout)$/i.test(text)
+export const isAbsent = (text: string): boolean =>
+  /^([-–—]*|[.*?x~]|#?n\/?a|\.?nan|null|none|self|timeout)$/i.test(text)
 
 const TIME = /^(-?(?:\d+[.,]?\d*|[.,]\d+)(?:e[+-]?\d+)?) ?(\p{L}*)$/iu
 

@@ -71,6 +71,10 @@ describe('the same three round trips in many formats', () => {
       'sep= and tabs',
       'sep=\t\nfrom\tto\trtt\nus-east\teu-west\t70.5\nus-east\tap-southeast\t235.8\neu-west\tap-southeast\t186.6',
     ],
+    [
+      'YAML with empty cells',
+      'regions: [us-east, eu-west, ap-southeast]\nms:\n- [0, 70.5, 235.8]\n- [~, 0, 186.6]\n- [~, ~, 0]',
+    ],
     ['units in cells', 'us-east,eu-west,70.5 ms\nus-east,ap-southeast,235.8ms\neu-west,ap-southeast,0.1866 s'],
     [
       'microseconds in the heading',

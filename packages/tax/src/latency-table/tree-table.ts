@@ -5,7 +5,7 @@ import type { Tables } from './tables.ts'
 
 const TOKENS_MAX = 1_000_000
 const SHAPES =
-  'write records such as [{"from": "a", "to": "b", "ms": 70.5}], or a matrix such as {"a": {"b": 70.5}}, with nothing around them'
+  'write records such as [{"from": "a", "to": "b", "ms": 70.5}], a matrix such as {"a": {"b": 70.5}}, or a list of names beside a list of rows, with nothing around them'
 
 /** Reads JSON or YAML: a list of records, a list of rows, a map of maps, or a list of names beside a list of rows. */
 export function readTree(text: string, tables: Tables): void {

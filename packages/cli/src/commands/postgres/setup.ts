@@ -79,9 +79,9 @@ export async function runInstall(
     const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
     if (options.adopt === true && checked[0]?.installed === true)
       terminal.note('--adopt has no effect: only the first installation decides it')
-    // A database that is added later gets the claim settings of the others.
+    // A database that is added later gets the claim settings of the others. If they disagree, the safe ones win.
     const stored = await Promise.all([...databases.values()].map(readClaimSettings))
-    const chosen = stored.find((each) => each !== undefined)
+    const chosen = stored.find((each) => each?.isOn) ?? stored.find((each) => each !== undefined)
     if (chosen !== undefined && options.claims !== undefined)
       terminal.note('--claims has no effect: this keyspace has a choice. Change it with meridian postgres claims')
     if (chosen === undefined && options.claims === undefined) await demandClaimsChoice([...databases.values()], checked)
@@ -107,7 +107,7 @@ export async function runInstall(
     }
     // Claims add a replicated table, so all databases must have this release's schema first.
     for (const db of dryRun ? [] : databases.values())
-      if ((await readClaimSettings(db)) === undefined) await switchClaims(db, claims)
+      if ((await readClaimSettings(db))?.isOn !== claims.isOn) await switchClaims(db, claims)
     const warnings = countOf(reports, 'warning')
     if (warnings > 0) terminal.note(`${counted(warnings, 'warning')}: see meridian postgres check`)
     const state = ({ installed, adopted }: (typeof plans)[number]): string =>

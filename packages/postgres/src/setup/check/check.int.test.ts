@@ -61,9 +61,15 @@ describe.each(findPostgres())('check on PostgreSQL $major', (programs) => {
     }
     await db.query('create table public.later partition of public.parts for values from (5) to (6)')
     await db.query('alter table public.fitting disable trigger meridian_write')
+    await db.query(
+      'create trigger "über" before insert on public.keyless for each row execute function suppress_redundant_updates_trigger()',
+    )
     const [after] = (await check([db], { ...tables, tables: tables.tables.slice(1) })).databases
     expect(named(after?.findings)).toEqual(['fence-changed fitting', `installed ${odd}`, 'replica-identity parts'])
     expect(named(after?.findings, 'warning')).toContain('fence-missing later')
+    expect(named(after?.findings, 'warning').filter((each) => each.startsWith('late-'))).toEqual([
+      'late-trigger keyless',
+    ])
   })
 
   it('names what it refuses and cannot fix', async () => {

@@ -4,6 +4,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
+import { WITHHOLD_TRIGGER } from '../../stored/fence/withhold-sql.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
 import { isSame, readRelations, WITH_PARTITIONS } from '../catalog.ts'
 import type { ReplicatedTable, Relation, Sharded } from '../catalog.ts'
@@ -90,6 +91,7 @@ export async function tableFindings(db: Database, table: ReplicatedTable, role: 
   const parts = [table, ...table.partitions]
   const found: Finding[] = []
   for (const part of parts) found.push(...(await partFindings(db, part, role)))
+  if (table.tenant !== undefined) found.push(...parts.flatMap(lateTriggerFindings))
   const schemaFindings = await schemaUsageFindings(db, table, role)
   found.push(...schemaFindings)
   const hasNoForeignPartition = parts.every(({ kind }) => kind !== 'f')
@@ -117,6 +119,18 @@ export async function tableFindings(db: Database, table: ReplicatedTable, role: 
       }),
   ]
 }
+
+/** PostgreSQL fires triggers in the order of their names' bytes. */
+const lateTriggerFindings = (part: Relation): Finding[] =>
+  part.triggers
+    .filter(({ name, isBeforeInsert }) => isBeforeInsert && name > WITHHOLD_TRIGGER)
+    .map(({ name }) =>
+      warning(
+        'late-trigger',
+        formatTable(part),
+        `the trigger ${name} fires after ${WITHHOLD_TRIGGER}. If it sets the tenant, a refused row reaches the files and the log of a forbidden region. Give it a name that sorts earlier.`,
+      ),
+    )
 
 async function partFindings(db: Database, part: Relation, role: string): Promise<Finding[]> {
   const [subject, alter] = [formatTable(part), `alter table ${quoteTable(part)}`]

@@ -12,8 +12,8 @@ import { IS_MIGRATING } from './migrating.ts'
 // the row when it is already in the table's file and in the WAL, and the server would log the statement. So a BEFORE trigger
 // raises the same error earlier, and keeps it out of the log.
 
-/** Triggers fire in name order, so this one sees the tenant that the others have set. */
-export const WITHHOLD_TRIGGER = 'zz_meridian_withhold'
+/** Triggers fire in name order, so this one sees the tenant that the others have set. `check` names any that comes later. */
+export const WITHHOLD_TRIGGER = 'zzzz_meridian_withhold'
 
 /** The trigger's condition raises the error, so its function never runs. */
 export const withholdTriggerSql = (table: ShardedTable): string =>

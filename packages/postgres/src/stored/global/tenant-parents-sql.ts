@@ -113,6 +113,8 @@ begin
     answer := convert_from(received, 'UTF8')::jsonb;
   end if;
   if answer is null or answer ? 'reason' then
+    -- The row may be one of a restricted tenant.
+    perform meridian.hush();
     ${refuseSql(
       '57P03',
       `format('meridian: the row to which %s refers by %I may be in another region, but %s', root, key_name,
