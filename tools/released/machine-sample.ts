@@ -9,7 +9,7 @@ import { store } from './archive.ts'
 import { BASE_PORT } from './sample-data.ts'
 import { sqlAt, startStoredServer, WITHOUT_CACHES, withSmallSegments } from './stored-server.ts'
 
-// Stores a stopped machine of `meridian init` with its database, which `machine.int.test.ts` opens. Keys and certificates are left
+// Stores a stopped machine of `meridian init` with its database, which `machine.long.int.test.ts` opens. Keys and certificates are left
 // out, because they are secret or expire. The file `recorded-in` has the path that the machine's files name.
 
 export const PASSWORD = 'password-of-the-sample'

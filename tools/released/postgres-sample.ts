@@ -13,7 +13,7 @@ import { launcherOf } from './lab-of.ts'
 import { BASE_PORT } from './sample-data.ts'
 import { sqlAt, WITHOUT_CACHES, withSmallSegments } from './stored-server.ts'
 
-// Stores a stopped cluster with PostgreSQL, which `postgres.int.test.ts` opens. Each of its three databases has both ranges. The
+// Stores a stopped cluster with PostgreSQL, which `postgres.long.int.test.ts` opens. Each of its three databases has both ranges. The
 // first region has failed with transactions that no standby has, and another has taken over. So it still owes their list.
 
 const SCHEMA = `

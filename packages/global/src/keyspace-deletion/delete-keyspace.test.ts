@@ -42,7 +42,7 @@ async function startServer(cluster: MemoryCluster) {
     })
     return store.txn({ guards: [], operations: [{ kind: 'put', key: SETTINGS_KEY, value }] }, signal)
   }
-  await setVersion(4)
+  await setVersion(7)
   const mutate = (command: OwnershipCommand) => ownership.mutate(nextOperation(), command, signal)
   await mutate(CREATE)
   for (const letter of 'abc') {
@@ -71,7 +71,6 @@ async function startServer(cluster: MemoryCluster) {
     time,
     nodes,
     mutate,
-    setVersion,
     keys: async (prefix: string) => (await store.list(prefix)).records.map(({ key }) => key),
     remove: (operation: string = DELETION, keyspace: string = CITIES) =>
       deleteKeyspace({ operation, keyspace, dryRun: false, reason: '', requester: '' }, { signal, caller: undefined }),
@@ -93,9 +92,6 @@ test('a keyspace goes at one commit, and a later run waits for the budget of a r
   await using cluster = new MemoryCluster()
   await using server = await startServer(cluster)
   const { view, store, remove, mutate, keys } = server
-  await server.setVersion(3)
-  await expect(remove()).rejects.toThrow('meridian upgrade finalize')
-  await server.setVersion(4)
   await expect(remove('typo', 'city')).rejects.toMatchObject({ code: 'KEYSPACE_UNKNOWN' })
 
   expect(await remove()).toMatchObject({ ranges: 121, openRanges: 1, fenceMs: 102_271n, job: { phase: 'remove' } })

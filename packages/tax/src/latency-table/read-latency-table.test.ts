@@ -74,6 +74,8 @@ describe('the same three round trips in many formats', () => {
     [
       'YAML with empty cells',
       'regions: [us-east, eu-west, ap-southeast]\nms:\n- [0, 70.5, 235.8]\n- [~, 0, 186.6]\n- [~, ~, 0]',
+      OURS,
+      't.yaml',
     ],
     ['units in cells', 'us-east,eu-west,70.5 ms\nus-east,ap-southeast,235.8ms\neu-west,ap-southeast,0.1866 s'],
     [
