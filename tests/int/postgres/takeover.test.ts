@@ -177,8 +177,12 @@ describe('the SQL of the lost transactions', () => {
     await regions.settled()
     await regions.lost()
 
+    // A list is incomplete again while an agent registers anew.
+    const complete = (line: string) => regions.until(line, () => regions.command(`quarantine ${line}`), ['FINDINGS'])
     const tenantsIn = async (line: string, exits = [0]) => {
-      const told = await regions.command(`quarantine ${line} --json`, exits)
+      const told = await (line.includes('--yes')
+        ? regions.command(`quarantine ${line} --json`, exits)
+        : complete(`${line} --json`))
       return (JSON.parse(told) as { transactions: { tenants: string[] }[] }).transactions.map(({ tenants }) =>
         tenants.join(),
       )
@@ -188,7 +192,7 @@ describe('the SQL of the lost transactions', () => {
     expect(await tenantsIn('list shop/042')).toEqual(['42', '1,42', '42'])
     expect(await tenantsIn('list shop/7')).toEqual([])
     expect(await tenantsIn('list shop --owner us')).toEqual([])
-    await eu.sql(await regions.command('quarantine list --outage us --sql --owner eu'))
+    await eu.sql(await complete('list --outage us --sql --owner eu'))
     expect(await eu.sql(read)).toEqual(expected)
 
     expect(await regions.command('quarantine drop shop/42', [2])).toContain('2 transactions in us of shop will be')
