@@ -84,6 +84,7 @@ interface Pass {
   readonly requests: readonly TransferRequest[]
   readonly schemaDigest: string
   readonly stop: LinkedAbort
+  hasConnected?: true
 }
 
 /** Changes with the replicated tables, their columns, and the count of schema changes that have paused all writes (`freezes`). */
@@ -315,22 +316,21 @@ export class Comparer {
     this.#dueMs.delete(stream.name)
     if (copies.length === 0) return
     const tookMs = clock.nowMs() - begunMs
-    this.#restsUntilMs = clock.nowMs() + REST_FACTOR * tookMs
+    // A connection that has timed out has cost the databases nothing, so it earns no long rest.
+    this.#restsUntilMs = clock.nowMs() + (pass.hasConnected === true ? REST_FACTOR : 1) * tookMs
     this.#urgentFromMs = clock.nowMs() + tookMs
   }
 
   /** Compares the copies and stores the results. A copy whose replication has stopped meanwhile gets no answer. */
-  async #compare(
-    { stream, copies, requests, schemaDigest, stop }: Pass,
-    peer: Peer,
-    fingerprint: string,
-  ): Promise<Map<StreamCopy, 'equal' | Difference>> {
+  async #compare(pass: Pass, peer: Peer, fingerprint: string): Promise<Map<StreamCopy, 'equal' | Difference>> {
+    const { stream, copies, requests, schemaDigest, stop } = pass
     const { session } = this.#options
     // With `clientCheckMs`, PostgreSQL notices a closed connection, and stops the query of an aborted pass.
     const [owner, standby] = await Promise.all([
       connectUntil(peer.address, { applicationName: 'meridian compare', clientCheckMs: 1_000 }, stop.signal),
       session.connect(stop.signal, { clientCheckMs: 1_000 }),
     ])
+    pass.hasConnected = true
     await Promise.all([owner, standby].map((db) => db.query(LOCK_WAIT)))
     const answers = new Map<StreamCopy, 'equal' | Difference>(copies.map((copy) => [copy, 'equal']))
     const isCurrent = (copy: StreamCopy): boolean => {
