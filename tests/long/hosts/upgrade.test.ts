@@ -6,7 +6,7 @@ import { startBareMachines } from '../../support/bare-machines.ts'
 import { install, unpack, unpackPrevious } from '../../support/installations.ts'
 import { LEDGER_SCHEMA } from '../../support/ledger.ts'
 import { manualOperator } from '../../support/manual-operator.ts'
-import { whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { ownersAfterUpgrade, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
 // Follows "From 0.8.0" in docs/operating/upgrade.md, on machines that the `init` and `join` of 0.8.0 have set up. Applications
 // without retries write meanwhile. The tests share one cluster, in this order.
@@ -94,7 +94,8 @@ describe.skipIf(forbidden !== '')(`machines of 0.8.0${forbidden}`, { timeout: ST
     await expect.poll(() => meridian('status'), { timeout: SLOWLY.timeoutMs, interval: 3000 }).toMatch(/^All is well/)
     expect(await versions()).toEqual([RELEASE.version])
     expect(JSON.parse(await meridian('upgrade status --json')).clusterVersion).toBe(RELEASE.format)
-    expect(await ownersAndCopies()).toEqual(before)
+    const wanted = { ...before, owners: ownersAfterUpgrade(before.owners) }
+    await expect.poll(ownersAndCopies, { timeout: SLOWLY.timeoutMs, interval: 3000 }).toEqual(wanted)
     await ledger.expectFailures()
   })
 
