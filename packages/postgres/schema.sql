@@ -329,6 +329,43 @@ begin
   perform meridian.durable(), pg_notify('meridian_copies', '');
 end $$;
 
+CREATE FUNCTION meridian.ask_agent(question text, OUT ticket integer, OUT answer jsonb) RETURNS record
+    LANGUAGE plpgsql
+    AS $$
+declare
+  end_ms bigint := meridian.now_ms() + 30000;
+  agent integer;
+  packet record;
+  received bytea;
+begin
+  while meridian.now_ms() < end_ms loop
+    begin
+      ticket := nextval('meridian.check_tickets');
+      perform pg_advisory_xact_lock(1296388721, ticket);
+      agent := (select min(pid) from pg_locks where locktype = 'advisory' and classid = 1296388678 and granted
+      and database = (select oid from pg_database where datname = current_database()));
+      received := '';
+      -- A successor that has got only the last packets would misread them.
+      if meridian.send_packets(ticket, false, question) and agent is not distinct from (select min(pid) from pg_locks where locktype = 'advisory' and classid = 1296388678 and granted
+      and database = (select oid from pg_database where datname = current_database())) then
+        loop
+          select * into packet from meridian.take_packet(ticket, 250);
+          received := received || coalesce(packet.data, '');
+          if packet.is_last then
+            answer := convert_from(received, 'UTF8');
+            return;
+          end if;
+          exit when packet.data is null and (meridian.now_ms() >= end_ms or agent is distinct from (select min(pid) from pg_locks where locktype = 'advisory' and classid = 1296388678 and granted
+      and database = (select oid from pg_database where datname = current_database())));
+        end loop;
+      end if;
+      -- The rollback releases the ticket, which tells the agent that nobody waits for this answer.
+      raise sqlstate 'MD010';
+    exception when sqlstate 'MD010' then null;
+    end;
+  end loop;
+end $$;
+
 CREATE FUNCTION meridian.ask_for_parent(root regclass, key_name name, key jsonb) RETURNS text
     LANGUAGE plpgsql
     AS $$
@@ -1202,8 +1239,6 @@ CREATE FUNCTION meridian.check_at_owners(graves jsonb) RETURNS void
 declare
   keys text;
   ticket integer;
-  packet record;
-  received bytea := '';
   answer jsonb;
 begin
   if not pg_sequence_last_value('meridian.check_tickets') is not null or (select bool_and(start_key = below) and bool_or(end_key = '')
@@ -1217,17 +1252,8 @@ begin
     raise exception using errcode = case when meridian.would_be_caught('54000') then 'P0004' else '54000' end,
       message = pg_catalog.concat('meridian: this transaction deletes more than 4 MiB of keys that other regions have to check', case when meridian.would_be_caught('54000') then pg_catalog.format(' (SQLSTATE %s)', '54000') end), hint = 'Delete fewer rows in each transaction.';
   end if;
-  ticket := nextval('meridian.check_tickets');
-  perform pg_advisory_xact_lock(1296388721, ticket);
+  select * into ticket, answer from meridian.ask_agent(pg_current_xact_id() || ' ' || keys);
   insert into meridian.checked_delete values (ticket);
-  if meridian.send_packets(ticket, false, pg_current_xact_id() || ' ' || keys) then
-    loop
-      select * into packet from meridian.take_packet(ticket, 30000);
-      received := received || packet.data;
-      exit when packet.is_last is not false;
-    end loop;
-    answer := convert_from(received, 'UTF8')::jsonb;
-  end if;
   if answer is null then
     raise exception using errcode = case when meridian.would_be_caught('57P03') then 'P0004' else '57P03' end,
       message = pg_catalog.concat('meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows', case when meridian.would_be_caught('57P03') then pg_catalog.format(' (SQLSTATE %s)', '57P03') end), hint = 'Nothing has committed. See: meridian status';

@@ -34,6 +34,16 @@ describe('regions with global rows', () => {
       code: '23503',
       constraint: 'bills_payer_fkey',
     })
-    await app.query('delete from users where id = 1')
+
+    // The agent stops while it checks the delete, which waits in eu for this lock.
+    const holder = await eu.database.session('meridian')
+    await holder.query('begin; select from users where id = 1 for key share')
+    const deleted = app.query('delete from users where id = 1')
+    const waiting = `select from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()`
+    await regions.until('the check waits', async () => (await eu.sql(waiting)).length > 0)
+    await us.stopAgent('planned')
+    await holder.query('rollback')
+    await us.startAgent()
+    await deleted
   })
 })

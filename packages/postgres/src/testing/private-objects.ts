@@ -6,7 +6,7 @@ import { namesIn } from '../stored/privileges.ts'
 export const PRIVATE_FUNCTIONS = namesIn(`
   after_hole announce application_path apply_changes apply_news ask_for_parent assert_filters assert_guarded at_burial at_change
   at_commit_turn at_freeze at_handover at_ids at_late_check at_mixed at_signal await_deleter await_news await_tables await_vote
-  awaited awaits_cascade
+  ask_agent awaited awaits_cascade
   begin_holds bound
   assign_claim can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
   claim_branches claim_key claim_values compile_claims create_claim_trigger

@@ -1,4 +1,4 @@
-import { BASE_LOCKS } from '../fence/locks.ts'
+import { AGENT_LOCK, BASE_LOCKS } from '../fence/locks.ts'
 
 // Lets a running transaction ask the agent of its database a question, and get the answer before it commits.
 //
@@ -17,6 +17,13 @@ const PACKET_LOCK = `${BASE_LOCKS + 44}, 0`
 const POLL_SECONDS = 0.001
 /** How long the sender of a packet waits for its receiver. */
 const DELIVERY_MS_MAX = 5_000
+/** How long a transaction waits for its answer. */
+const ANSWER_MS_MAX = 30_000
+/** How often it looks meanwhile whether the agent has been replaced. */
+const LOOK_EVERY_MS = 250
+/** SQL for the backend that holds the agent's lock. It changes with each start of an agent. */
+const AGENT = `(select min(pid) from pg_locks where locktype = 'advisory' and classid = ${AGENT_LOCK} and granted
+      and database = (select oid from pg_database where datname = current_database()))`
 
 /** Both keys of the advisory lock of a ticket. */
 export const ticketLock = (ticket: string): string => `${BASE_LOCKS + 45}, ${ticket}`
@@ -107,6 +114,40 @@ begin
     end if;
     exit when ticket is not null or meridian.now_ms() >= end_ms;
     perform pg_sleep(${POLL_SECONDS});
+  end loop;
+end $$;
+
+-- Returns the agent's answer, or NULL if none comes in time. The transaction keeps the lock of the ticket that was answered.
+-- An agent that stops forgets the questions that it has taken, so its successor is asked again, under a new ticket.
+create or replace function meridian.ask_agent(question text, out ticket integer, out answer jsonb) language plpgsql as $$
+declare
+  end_ms bigint := meridian.now_ms() + ${ANSWER_MS_MAX};
+  agent integer;
+  packet record;
+  received bytea;
+begin
+  while meridian.now_ms() < end_ms loop
+    begin
+      ticket := nextval('meridian.check_tickets');
+      perform pg_advisory_xact_lock(${ticketLock('ticket')});
+      agent := ${AGENT};
+      received := '';
+      -- A successor that has got only the last packets would misread them.
+      if meridian.send_packets(ticket, false, question) and agent is not distinct from ${AGENT} then
+        loop
+          select * into packet from meridian.take_packet(ticket, ${LOOK_EVERY_MS});
+          received := received || coalesce(packet.data, '');
+          if packet.is_last then
+            answer := convert_from(received, 'UTF8');
+            return;
+          end if;
+          exit when packet.data is null and (meridian.now_ms() >= end_ms or agent is distinct from ${AGENT});
+        end loop;
+      end if;
+      -- The rollback releases the ticket, which tells the agent that nobody waits for this answer.
+      raise sqlstate 'MD010';
+    exception when sqlstate 'MD010' then null;
+    end;
   end loop;
 end $$;
 `

@@ -15,8 +15,6 @@ import { ticketLock } from './mailbox-sql.ts'
 
 /** The limit for the deleted keys of one check, as JSON. */
 const KEYS_BYTES_MAX = 4 * 1024 * 1024
-/** How long a commit waits for the answer of an agent that has taken its question. */
-const ANSWER_MS_MAX = 30_000
 
 /** How a transaction that has asked for a check has ended. A rollback to a savepoint counts as `aborted`. */
 export type DeleterState = 'running' | 'committed' | 'aborted'
@@ -48,8 +46,8 @@ const FAMILY = `(select fk.conrelid union select relid::oid from pg_partition_tr
  * The script is idempotent. A deferred trigger of the deleting transaction calls `check_at_owners`, which takes these steps:
  *
  * 1. It returns at once if this database owns all tenants, or if no foreign key could make the delete fail (`may_be_refused`).
- * 2. It draws a ticket, locks it until the transaction ends, and inserts it into `meridian.checked_delete`.
- * 3. It sends the keys to the agent, waits for the answer, and raises the error that the answer has, if any.
+ * 2. It sends the keys to the agent under a ticket, which stays locked until the transaction ends, and waits for the answer.
+ * 3. It inserts the ticket into `meridian.checked_delete`, and raises the error that the answer has, if any.
  *
  * From that lock and that row, `await_deleter` tells the agent how the transaction has ended. `guard_period` is a separate check for
  * temporal foreign keys (PERIOD), which the triggers of `tombstone-sql.ts` call.
@@ -110,8 +108,6 @@ create or replace function meridian.check_at_owners(graves jsonb) returns void l
 declare
   keys text;
   ticket integer;
-  packet record;
-  received bytea := '';
   answer jsonb;
 begin
   if not ${HAS_CHECKER} or (select bool_and(start_key = below) and bool_or(end_key = '')
@@ -124,17 +120,8 @@ begin
   if octet_length(keys) > ${KEYS_BYTES_MAX} then
     ${refuseSql('54000', `'meridian: this transaction deletes more than ${KEYS_BYTES_MAX / 1024 ** 2} MiB of keys that other regions have to check'`)}, hint = 'Delete fewer rows in each transaction.';
   end if;
-  ticket := nextval('meridian.check_tickets');
-  perform pg_advisory_xact_lock(${ticketLock('ticket')});
+  select * into ticket, answer from meridian.ask_agent(pg_current_xact_id() || ' ' || keys);
   insert into meridian.checked_delete values (ticket);
-  if meridian.send_packets(ticket, false, pg_current_xact_id() || ' ' || keys) then
-    loop
-      select * into packet from meridian.take_packet(ticket, ${ANSWER_MS_MAX});
-      received := received || packet.data;
-      exit when packet.is_last is not false;
-    end loop;
-    answer := convert_from(received, 'UTF8')::jsonb;
-  end if;
   if answer is null then
     ${refuseSql('57P03', `'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows'`)}, hint = 'Nothing has committed. See: meridian status';
   elsif answer ? 'code' then
