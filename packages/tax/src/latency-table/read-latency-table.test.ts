@@ -37,6 +37,13 @@ const faultsOf = (text: string, file = 't.csv'): Promise<string> =>
 const OURS = ['us-east', 'eu-west', 'ap-southeast']
 const AWS = ['us-east-1', 'eu-west-1', 'ap-southeast-1']
 
+const TIMES = ',us-east,eu-west,ap-southeast\nus-east,-,70.5,235.8\neu-west,-,-,186.6'
+const RATES = ',us-east,eu-west,ap-southeast\neu-west,95,-,-\nap-southeast,300,200,-'
+const page = (csv: string, caption = ''): string =>
+  `<table>${caption}${csv.replaceAll(/^/gm, '<tr><td>').replaceAll(',', '<td>')}</table>`
+const ping = (to: string, ms: number): string =>
+  `ubuntu@ip-10-0-0-1:~$ ping ${to}\nPING ${to} (10.0.0.2)\nrtt min/avg/max/mdev = 1/${ms}/900/0 ms\n`
+
 /** Two rows for each pair: one with a value that must not count, and one with the round trip. */
 const byStatistic = (heading: string, wrong: string, right: string): string =>
   [
@@ -186,6 +193,18 @@ Approximate round trip times in milli-seconds:
       'cells of a page that span others',
       '<table><tr><th><th>us-east<th>eu-west<th>ap-southeast<tr><th>us-east<td rowspan=2><td>70.5<td>235.8<tr><th>eu-west<td><td>186.6<tr><th>ap-southeast<td colspan="3"></table>',
     ],
+    ['bandwidth in the corner', `${page(TIMES)}${page(`Gbit/s${RATES}`)}`],
+    ['bandwidth in a caption', `<h1>Latency</h1>${page(TIMES)}${page(RATES, '<caption><b>Bandwidth</b></caption>')}`],
+    ['bandwidth in a section', `<h2>Throughput</h2>${page(RATES)}<h2>Times</h2>${page(TIMES)}`],
+    ['times in a section on bandwidth', `<h2>Bandwidth</h2>${page(`ms${TIMES}`)}${page(RATES)}`],
+    [
+      'loss in Markdown',
+      'a|b|ms\n-|-|-\nus-east|eu-west|70.5\nus-east|ap-southeast|235.8\neu-west|ap-southeast|186.6\n\n## Packet loss\n\na|b|%\n-|-|-\neu-west|us-east|50',
+    ],
+    [
+      'ping with the prompts of machines',
+      `# from us-east\n${ping('eu-west', 70.5)}${ping('ap-southeast', 235.8)}# from eu-west\n${ping('ap-southeast', 186.6)}`,
+    ],
     ['a row for each percentile', byStatistic('from,to,percentile,rtt_ms', 'p99', 'p50')],
     ['percentiles as numbers', byStatistic('from,to,percentile,rtt_ms', '99.9', '50')],
     ['quantiles', byStatistic('src,dst,quantile,value', '0.99', '0.5')],
@@ -215,6 +234,7 @@ describe('refused, with the place of the fault and the correction', () => {
       '--- b ping statistics ---\nrtt min/avg/max/mdev = 1/2/3/0 ms',
       't.csv:2 this run does not name its source region',
     ],
+    ['only bandwidth', 'from,to,Mbps\na,b,940', 't.csv:1 this table is about "Mbps"'],
     ['no heading', 'us-east,0,70.5\neu-west,70.5,0\n', 't.csv:1 the columns have no names'],
     ['columns of spaces', 'from to ms\na b 1', 't.csv:1 no row has a name and a plain number in separate cells'],
     ['a table inside other data', '{"data":{"a":{"b":70}}}', 't.csv:1 this is no table of round trips'],

@@ -43,7 +43,9 @@ export async function readLatencyTable(text: string, file: string, options: Tabl
     .join('\n')
     .slice(0, REMARK_CHARS_MAX)
   // A page may spread its round trips over several tables, and have others about something else.
-  const shapes = tables.all.filter((rows) => rows.length > 0).map((rows) => readShape(rows, remarks))
+  const shapes = tables.all
+    .filter((rows) => rows.length > 0)
+    .map((rows) => readShape(rows, remarks, tables.titles.get(rows) ?? []))
   const readings = shapes.filter((shape) => 'measured' in shape)
   if (readings.length > 0) return new LatencyTable(file, readings, options.oneWay)
   const first = shapes.find((shape) => 'fault' in shape)

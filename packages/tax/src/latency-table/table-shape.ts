@@ -16,6 +16,9 @@ const TO = /^(region)?(to|target|destination|dest|dst)(region)?$/
 /** Headings of times. Those that show the usual time best come first. */
 const TIMES = [/median|p50/, /avg|average|mean/, /rtt|roundtrip|oneway|latency|ping|delay|^[muμ]?s$/, /^time|^value/]
 const NOT_TIME = /loss|jitter|dev|stamp/
+/** Words that tell what a whole table measures. */
+const ABOUT_TIME = /rtt|round.?trip|one.?way|latenc|delay|\bping/i
+const ABOUT_OTHER = /bandwidth|throughput|[kmg]i?(bit|byte|b)s?(\/s|ps)|loss|jitter|price/i
 /** A column that says which figure of a path its row has, and its values for the median. */
 const STATISTIC = /^(stat|statistic|percentile|quantile|metric)$/
 const MEDIAN = /^(median|p?50|0[.,]50?)$/i
@@ -34,8 +37,9 @@ const labelOf = (name: string): Label => ({ names: [name] })
  * Reads rows `from, to, time`, or a matrix. Titles above the header are skipped.
  *
  * @param remarks the comments of the file. Like titles, they may name the unit or say "one way"
+ * @param above the titles outside the table, the nearest first
  */
-export function readShape(given: readonly Row[], remarks: string): TableReading | ShapeFault {
+export function readShape(given: readonly Row[], remarks: string, above: readonly string[]): TableReading | ShapeFault {
   const used = new Set<number>()
   for (const { cells } of given) for (const [at, cell] of cells.entries()) if (cell !== '') used.add(at)
   const rows = given.map(({ line, cells }) => ({ line, cells: cells.filter((_, at) => used.has(at)) }))
@@ -64,6 +68,12 @@ export function readShape(given: readonly Row[], remarks: string): TableReading 
   const read = isList ? readList(header, body) : readMatrix(header, body)
   if ('fault' in read) return read
   const titles = rows.slice(0, at < 0 ? timed : at).flatMap(({ cells }) => cells)
+  const other = otherSubject([read.heading, ...titles, ...above])
+  if (other !== undefined)
+    return {
+      line: header.line,
+      fault: `this table is about "${other}": if it has round trips, write "rtt" in its header`,
+    }
   const words = [read.heading, ...titles, remarks].join('\n')
   return {
     measured: read.measured,
@@ -71,6 +81,16 @@ export function readShape(given: readonly Row[], remarks: string): TableReading 
     way: wayIn(read.heading) ?? wayIn(words),
     column: isList && width > 3 ? read.heading : undefined,
   }
+}
+
+/** The heading that says that a table has no times, such as `Gbit/s`. The first that names any subject decides. */
+function otherSubject(headings: readonly string[]): string | undefined {
+  for (const heading of headings) {
+    if (ABOUT_TIME.test(heading)) return undefined
+    if (ABOUT_OTHER.test(heading)) return heading
+    if (unitIn(heading) !== undefined) return undefined
+  }
+  return undefined
 }
 
 const wayIn = (text: string): TableReading['way'] =>

@@ -6,7 +6,7 @@ import { tidy } from './cell.ts'
 export const REGIONS_MAX = 1000
 const CELLS_MAX = 1_100_000
 /** The rest of a longer cell is ignored. */
-const CELL_CHARS_MAX = 300
+export const CELL_CHARS_MAX = 300
 
 export interface Row {
   /** Starts at 1, as in editors. */
@@ -20,6 +20,8 @@ export const refusalAt = (file: string, line: number, what: string): MeridianErr
 /** Collects the tables of a file from a parser, and stops it at the first row that exceeds a limit. */
 export class Tables {
   readonly all: Row[][] = [[]]
+  /** What the page says above a table, the nearest first: its caption, and the heading of its section. */
+  readonly titles = new Map<readonly Row[], string[]>()
   readonly #file: string
   #cells = 0
 
@@ -34,6 +36,12 @@ export class Tables {
   /** Later rows belong to another table. */
   begin(): void {
     this.all.push([])
+  }
+
+  /** Gives the current table a title that is nearer than those that it has. */
+  entitle(text: string): void {
+    const rows = this.all.at(-1) ?? []
+    this.titles.set(rows, [tidy(text).slice(0, CELL_CHARS_MAX), ...(this.titles.get(rows) ?? []).slice(0, 1)])
   }
 
   readonly add = (line: number, cells: readonly string[]): void => {

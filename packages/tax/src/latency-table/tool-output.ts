@@ -22,10 +22,16 @@ const unnamed = (end: string): string =>
 
 export function readPing(text: string, tables: Tables): void {
   tables.add(1, ['from', 'to', 'rtt'])
+  const lines = text.split('\n')
+  const targets = new Set(lines.map((line) => captured(BEGINS, line)))
+  let named: string | undefined
   let from: string | undefined
   let to: string | undefined
-  for (const [at, line] of text.split('\n').entries()) {
-    from = captured(PROMPT, line) ?? captured(FROM, line) ?? from
+  for (const [at, line] of lines.entries()) {
+    const [host, region] = [captured(PROMPT, line), captured(FROM, line)]
+    named = region ?? named
+    // A prompt names a machine. Below a line that names the region, it counts only if that machine is pinged as a region too.
+    from = host === undefined ? (region ?? from) : targets.has(host) ? host : (named ?? host)
     to = captured(BEGINS, line) ?? to ?? captured(STATISTICS, line)
     const average = captured(PING_AVERAGE, line)
     if (average === undefined) continue
