@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { EventEmitter } from 'node:events'
 import { join } from 'node:path'
-import { rows, tablesFile, value } from '@meridian/postgres'
+import { install, rows, tablesFile, value } from '@meridian/postgres'
 import { adoptDatabases, planAdoption } from '@meridian/postgres/adopt'
 import { startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
 import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
@@ -119,3 +119,11 @@ it('prints the SQL that drops the role if it is logged in as that role', async (
   undo(eu, 'three', await uninstall(database.url().replace('meridian@', 'itself@')))
   expect(await value(await database.connect(), `select to_regrole('itself')`)).toBeUndefined()
 }, 120_000)
+
+it('advises no change to a superuser that has served as the agent', async () => {
+  const database = await eu.createDatabase('four', SCHEMA)
+  await install(await database.connect('postgres'), TABLES, { keyType: 'bigint' })
+  const printed = await uninstall(database.url('postgres'))
+  expect(printed).toMatch(/The role postgres .* is a superuser/)
+  expect(printed).not.toMatch(/(alter|drop) role "?postgres/)
+})

@@ -50,12 +50,14 @@ export async function findAgentLogin(db: Database): Promise<AgentLogin | undefin
   const isOurs =
     (name.startsWith('meridian_') && !role.isSuperuser) || (await findOriginalState(db))?.isRoleNew === true
   const removal = ownsObjects ? [lockSql(name)] : [`drop owned by ${quoteName(name)}`, `drop role ${quoteName(name)}`]
+  // A superuser can replicate without the attribute, and the user's own backups may need it.
+  if (!isOurs && role.isSuperuser)
+    return { name, keptBecause: 'it is a superuser that Meridian has no record of creating', removal: [] }
   if (!isOurs) {
-    const hasOtherUses = role.isSuperuser || ownsObjects
     return {
       name,
       keptBecause: 'Meridian has no record of creating it',
-      removal: hasOtherUses ? [`alter role ${quoteName(name)} noreplication`] : removal,
+      removal: ownsObjects ? [`alter role ${quoteName(name)} noreplication`] : removal,
     }
   }
   if (role.isConnected) return { name, keptBecause: 'a role cannot drop itself', removal }
