@@ -1,13 +1,13 @@
 import { dirname, join } from 'node:path'
 import { replaceFile } from '@meridian/deploy'
 import type { ProxyPlace } from '@meridian/deploy'
-import { readFileUpTo, systemClock, unlessAborted } from '@meridian/loop'
-import type { DutyReport, SideDuty } from '@meridian/loop'
+import { readFileUpTo, silentLogger, systemClock, unlessAborted } from '@meridian/loop'
+import type { DutyReport, Logger, SideDuty } from '@meridian/loop'
 import { findInstallation, tooOld, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
 import { Users } from '@meridian/postgres-proxy'
 import type { ServedKeyspace } from '@meridian/postgres-proxy'
-import { codeOf, keyspaceName, MeridianError, typedText } from '@meridian/topology'
+import { codeOf, keyspaceName, MeridianError, messageOf, typedText } from '@meridian/topology'
 import { z } from 'zod'
 
 const READ_EVERY_MS = 5000
@@ -78,6 +78,7 @@ export async function learnKeyspace(
   dataDir: string,
   report: DutyReport,
   signal: AbortSignal,
+  log: Logger = silentLogger,
 ): Promise<ServedKeyspace> {
   const file = join(dataDir, KEYSPACE_FILE)
   const ask = async (): Promise<z.infer<typeof stored>> => {
@@ -94,6 +95,7 @@ export async function learnKeyspace(
     if ('isTooOld' in found) throw tooOld()
     return stored.parse(found)
   }
+  let logged: string | undefined
   for (;;) {
     try {
       const found = await unlessAborted(ask(), signal)
@@ -106,7 +108,11 @@ export async function learnKeyspace(
         setting: found.setting,
       }
     } catch (error) {
+      signal.throwIfAborted()
       report.failed(error)
+      const reason = messageOf(error)
+      if (reason !== logged) log.warn({ reason }, 'the port stays closed until the keyspace is known')
+      logged = reason
     }
     await systemClock.sleep(RETRY_MS, signal)
   }

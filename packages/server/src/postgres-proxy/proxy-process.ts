@@ -229,7 +229,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   run('proxy logins', logins.run)
   if (certificate !== undefined) run('proxy certificate', certificate.run)
   run('proxy keyspace', async (signal, report) => {
-    const keyspace = await learnKeyspace(address, dataDir, report, signal)
+    const keyspace = await learnKeyspace(address, dataDir, report, signal, log)
     loops.start('proxy', (stopped) => serve(keyspace, stopped))
   })
   return started.move()
