@@ -80,7 +80,8 @@ async function runRegion(id: string | undefined, options: Options, main: string,
       if (line !== undefined) say(line)
     },
   })
-  say(`${host === undefined ? '' : `host ${host} of `}region ${region} is up; Ctrl-C stops it`)
+  // An interrupt also ends the wait for proxies that are not ready.
+  if (!signal.aborted) say(`${host === undefined ? '' : `host ${host} of `}region ${region} is up; Ctrl-C stops it`)
   await aborted(signal)
   say('stopping')
   await running.stop()
