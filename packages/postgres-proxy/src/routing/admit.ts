@@ -10,7 +10,7 @@
 
 import { isAscii } from 'node:buffer'
 import { systemClock } from '@meridian/loop'
-import { areChecksOn, refusal, route } from '@meridian/postgres/routing'
+import { refusal, route } from '@meridian/postgres/routing'
 import type { Facts, Route } from '@meridian/postgres/routing'
 import { withOwnedRows } from '@meridian/postgres/statements'
 import type { AnalyzedText } from '@meridian/postgres/statements'
@@ -178,7 +178,7 @@ function prepareForOtherTenants(
   if (view === undefined || reason === 'catalog' || reason === 'ends-transaction') return undefined
   // A database without a complete copy may be forbidden to store some tenants. `copyTenant` is the tenant column, if the
   // statement is a COPY FROM STDIN that can take a WHERE clause.
-  const isGuarded = facts.statement.isQuery && areChecksOn(facts) && view.state !== 'complete'
+  const isGuarded = facts.statement.isQuery && facts.database.hasChecks && view.state !== 'complete'
   return isGuarded && analysis.copyTenant !== undefined
     ? guardedCopy(statement.sql ?? '', analysis.copyTenant, session.destinations.keyspace.keyType)
     : undefined

@@ -18,7 +18,7 @@
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { actionForOwner, needsLatest, RUNS_UNPROVEN } from './demands.ts'
-import { areChecksOn, copyFor } from './facts.ts'
+import { copyFor } from './facts.ts'
 import type { Facts, Situation } from './facts.ts'
 import { onCurrentCopy } from './latest.ts'
 import { refuse, run, wait } from './outcomes.ts'
@@ -76,7 +76,7 @@ export function routeByOwner(at: Situation): Route {
  * home. Going there at once keeps that error out of the log. With the proxy's checks switched off, no statement goes early.
  */
 const wouldBeRefused = ({ insertsGlobalRow }: StatementAnalysis, facts: Facts): boolean =>
-  insertsGlobalRow === true && areChecksOn(facts) && facts.transaction.wouldReplayAtHome()
+  insertsGlobalRow === true && facts.database.hasChecks && facts.transaction.wouldReplayAtHome()
 
 /**
  * Whether a statement may have to go to the home, although it locks nothing. `searchesGlobal` marks an UPDATE or DELETE of

@@ -292,10 +292,8 @@ export interface Situation extends Owned {
   readonly hasObstacles?: boolean
 }
 
-export const areChecksOn = ({ database }: Facts): boolean => database.hasChecks
-
 /** Whether the session's statements must see every commit that was acknowledged before they arrived. */
-export const readsExactly = (facts: Facts): boolean => facts.session.isExact && areChecksOn(facts)
+export const readsExactly = (facts: Facts): boolean => facts.session.isExact && facts.database.hasChecks
 
 /**
  * Whether a statement calls `meridian.owns`, which tells whether the running database owns a tenant, and would get its answer

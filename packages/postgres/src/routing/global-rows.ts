@@ -6,7 +6,6 @@
 // commits from before it arrived. A session with `meridian.max_age` does without that while the copy is young enough.
 
 import type { StatementAnalysis } from '../statements/analysis.ts'
-import { areChecksOn } from './facts.ts'
 import type { Facts } from './facts.ts'
 import { renewSnapshot, takesFirstSnapshot } from './latest.ts'
 import { refuse, wait } from './outcomes.ts'
@@ -28,7 +27,7 @@ export function routeGlobalRead(analysis: StatementAnalysis, facts: Facts): Rout
   // Only the first poll tells whether the database has the right.
   if (database.state === undefined) return reads ? wait('catalog') : undefined
   // A snapshot that is kept has to serve the later statements of its block too.
-  if (!areChecksOn(facts) || !(reads || takesFirstSnapshot(facts))) return undefined
+  if (!database.hasChecks || !(reads || takesFirstSnapshot(facts))) return undefined
   if (!session.areSettingsKnown && !transaction.hasFailed) return { kind: 'ask', reason: 'settings' }
   if (!reads && !session.keepsSnapshot) return undefined
   if (!database.hasGlobalRows()) {

@@ -8,7 +8,6 @@ export { errorFields, HEADER_BYTES, message, packet } from '../db/wire-format.ts
 export { refusal, REFUSALS, ROUTES } from './reasons.ts'
 export type { Refusal } from './reasons.ts'
 export { route } from './route.ts'
-export { areChecksOn } from './facts.ts'
 export type { Facts, Holder, Owned, ProbeExtent } from './facts.ts'
 export type { Ask, Go, Route } from './outcomes.ts'
 export { mayReadGlobalRows } from './global-rows.ts'

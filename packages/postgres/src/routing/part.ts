@@ -34,7 +34,7 @@ import type { StatementAnalysis } from '../statements/analysis.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
 import { confirmed } from './confirmed.ts'
 import { isPlainRead } from './demands.ts'
-import { areChecksOn, asksOwnership, copyFor, readsExactly } from './facts.ts'
+import { asksOwnership, copyFor, readsExactly } from './facts.ts'
 import type { Facts, ProbeExtent, Situation } from './facts.ts'
 import { refuse, run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
@@ -55,7 +55,7 @@ export function routePart(analysis: StatementAnalysis, facts: Facts): Route {
   if (!needsSettings && locks.size === 0 && regional === undefined)
     return isGlobalReadAway(unknown) ? { ...run('no-tenant-rows'), mayLeaveOut: true } : run('no-tenant-rows')
   // The settings say how old a copy may be (`meridian.max_age`), and which isolation level applies.
-  if (needsSettings && areChecksOn(facts)) {
+  if (needsSettings && facts.database.hasChecks) {
     if (!facts.session.areSettingsKnown && !facts.transaction.hasFailed) return { kind: 'ask', reason: 'settings' }
     if (!facts.session.hasValidMaxAge && reach !== 'none') return refuse(refusal('invalid-max-age'))
   }
@@ -82,9 +82,9 @@ function findOwner(unknown: Situation): Situation | Route {
   const owned = answers.ownerOf(analysis)
   if (owned.owner === 'here') return { analysis, facts, owner: 'here' }
   // The database would reject a look-up in a failed transaction.
-  if (owned.owner === 'unasked') return areChecksOn(facts) && transaction.hasFailed ? unknown : { ...unknown, ...owned }
+  if (owned.owner === 'unasked') return database.hasChecks && transaction.hasFailed ? unknown : { ...unknown, ...owned }
   // If this database lacks tenants, `completeCopy` is the state of another owner's copy of all, or undefined if none has one.
-  const lacksRows = areChecksOn(facts) && copyFor(unknown) === 'absent'
+  const lacksRows = database.hasChecks && copyFor(unknown) === 'absent'
   const at: Situation = { ...unknown, ...owned, completeCopy: lacksRows ? database.completeCopy() : undefined }
   if (at.owner !== 'missing' || transaction.hasFailed) return at
 
@@ -127,7 +127,7 @@ function searchOwners(at: Situation): Situation | Route {
  */
 function routeFound(at: Situation): Route {
   const outcome = routeByOwner(at)
-  if (!areChecksOn(at.facts)) return withoutChecks(at, outcome)
+  if (!at.facts.database.hasChecks) return withoutChecks(at, outcome)
   const extent = probeExtent(at, outcome)
   if (extent === undefined) return confirmed(at, outcome)
   // Probes need the connection, so the database must first answer all earlier messages.
@@ -232,7 +232,7 @@ function mayLeaveOut({ analysis, facts }: Situation): boolean {
   const { session, transaction, database, statement } = facts
   // A transaction that has written a tenant is never replayed elsewhere. Global rows can be written again in any database.
   const mustStay = transaction.hasWritten && !transaction.hasWrittenOnlyGlobal
-  if (!transaction.isOpen || transaction.hasFailed || mustStay || !areChecksOn(facts)) return false
+  if (!transaction.isOpen || transaction.hasFailed || mustStay || !database.hasChecks) return false
   // A read can be skipped only under READ COMMITTED, where no later statement shares its snapshot, and only if it is the whole
   // text (`isAtomic`), because a replay skips whole messages.
   if (session.keepsSnapshot || session.keepsToOwned || !statement.isAtomic || !isPlainRead(analysis)) return false

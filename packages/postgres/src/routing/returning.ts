@@ -9,7 +9,6 @@
 
 import { confirmed } from './confirmed.ts'
 import { isPlainRead } from './demands.ts'
-import { areChecksOn } from './facts.ts'
 import type { Situation } from './facts.ts'
 import { wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
@@ -27,7 +26,7 @@ export function routeBack(at: Situation): Route | undefined {
     return undefined
   if (session.keepsSnapshot || !statement.isAtomic || analysis.reach === 'open' || !isPlainRead(analysis))
     return undefined
-  if (analysis.reach === 'none' || !areChecksOn(facts) || database.state === 'absent' || !mayGo(at, 'owner'))
+  if (analysis.reach === 'none' || !database.hasChecks || database.state === 'absent' || !mayGo(at, 'owner'))
     return undefined
   const { owner, key } = answers.ownerOf(analysis)
   if (owner !== 'unasked' && (owner !== 'elsewhere' || key === undefined || !transaction.returnsBy(key)))

@@ -13,7 +13,6 @@
 import type { StatementAnalysis } from '../statements/analysis.ts'
 import { partsOf } from '../statements/parts.ts'
 import { mayNeedHome, routeByOwner } from './by-owner.ts'
-import { areChecksOn } from './facts.ts'
 import type { Facts } from './facts.ts'
 import { routeGlobalRead } from './global-rows.ts'
 import { onNamedTenant, routeFirstSnapshot } from './latest.ts'
@@ -59,7 +58,7 @@ function routeRows(analysis: StatementAnalysis, facts: Facts): Route {
 
   const outcome = routeParts(analysis, narrowed, facts)
   // A cursor or portal (`isReadLater`) evaluates that setting when its rows are fetched, so the proxy must check it again then.
-  const isReadLater = narrowed !== analysis && areChecksOn(facts) && statement.isReadLater
+  const isReadLater = narrowed !== analysis && database.hasChecks && statement.isReadLater
   return isReadLater && !runsForAnyTenant(analysis, facts) ? { ...outcome, reliesOnSettings: narrowed } : outcome
 }
 
@@ -123,7 +122,7 @@ function canTrustCatalog(analysis: StatementAnalysis, narrowed: StatementAnalysi
   // The proxy loads the catalog from the reading database, in which it runs sessions without a tenant, and `isCatalogFresh`
   // compares it with that database alone. So a statement in another database does not wait for it. The exception is a pause of
   // that database, in which a global table may have become a tenant table, and so lost the rows of other owners.
-  if (!areChecksOn(facts)) return true
+  if (!database.hasChecks) return true
   if (!database.isCatalogOlderThanPause && (database.isCatalogFresh || !database.isReading)) return true
   // A command such as BEGIN or SET need not wait. `isAtomic` would mean a single query or data change.
   if (!statement.isAtomic && analysis.reach === 'none') return true

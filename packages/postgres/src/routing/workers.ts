@@ -8,7 +8,6 @@
 
 import { refuseOtherOwner } from './by-owner.ts'
 import { confirmed } from './confirmed.ts'
-import { areChecksOn } from './facts.ts'
 import type { Situation } from './facts.ts'
 import { run, wait } from './outcomes.ts'
 import type { Route } from './outcomes.ts'
@@ -19,7 +18,7 @@ export function routeWorker(at: Situation): Route | undefined {
   const { analysis, facts } = at
   const { session, transaction, database, statement, answers } = facts
   const { reach, probePlan, writes, locks, ownerOnly, homeOnly, regional, callsOwns } = analysis
-  if (!statement.canTakeOwnedRows || reach !== 'open' || probePlan === undefined || !areChecksOn(facts))
+  if (!statement.canTakeOwnedRows || reach !== 'open' || probePlan === undefined || !database.hasChecks)
     return undefined
   if (session.keepsToOwned || session.isSerializable || transaction.hasFailed || database.state === 'owner')
     return undefined
