@@ -139,6 +139,8 @@ end`
 
 const FOR_ROLES = ['meridian.role_secrets()', 'meridian.change_role(text, text, text)']
 const FUNCTIONS = [...FOR_ROLES, 'meridian.address_rules()', 'meridian.hide_errors()', ...STREAM_FUNCTIONS]
+/** The names of the functions that belong to a superuser, without their schema and arguments. */
+export const SUPERUSER_FUNCTIONS: readonly string[] = FUNCTIONS.map((each) => each.replaceAll(/^meridian\.|\(.*/g, ''))
 const oidsOf = (names: readonly string[]): string => names.map((name) => `to_regprocedure('${name}')`).join(', ')
 const AS_SUPERUSER = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
 

@@ -6,6 +6,7 @@ import { readPasswordLogs } from '../../db/password-logs.ts'
 import type { Provider } from '../../db/providers.ts'
 import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
+import { SUPERUSER_FUNCTIONS } from '../../roles/functions.ts'
 import { missingStreamSettings } from '../../stored/stream-settings.ts'
 import { grantOriginsSql } from '../../stored/own-writes.ts'
 import { agentRights } from '../install/agent-role.ts'
@@ -173,8 +174,9 @@ export async function ownerFinding(db: Database): Promise<Finding | undefined> {
        union all select case relkind when 'r' then 2 else 3 end, relowner, 'table ' || oid::regclass
          from pg_class where relnamespace = n.oid and relkind in ('r', 'S', 'v')
        union all select 4, proowner, 'routine ' || oid::regprocedure from pg_proc
-         where pronamespace = n.oid and prorettype <> 'event_trigger'::regtype and proname not in ('end_blocker', 'role_secrets', 'change_role', 'address_rules', 'hide_errors', 'alter_stream', 'connect_stream')) objects
+         where pronamespace = n.oid and prorettype <> 'event_trigger'::regtype and proname <> all($1)) objects
      where nspname = 'meridian' and not pg_has_role(owner, 'usage') order by place, object`,
+    [['end_blocker', ...SUPERUSER_FUNCTIONS]],
   )
   if (foreign[0] === undefined) return undefined
   const message = `belongs to the role ${foreign[0].owner}. If the agents log in as that role, use it here too. If not, run the fix as an administrator.`
