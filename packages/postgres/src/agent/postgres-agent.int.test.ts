@@ -197,7 +197,7 @@ it('waits until `install` has upgraded the tables of version 1', async () => {
     drop sequence meridian.paused_until, meridian.willing_until; drop function meridian.at_freeze cascade;
     alter table meridian.mark drop level, drop freezes, drop frozen_at; update meridian.installation set version = 1`)
   await using agent = await start(database, region)
-  await noted(agent, 'has the schema of a release before 0.8.0. Follow "Upgrade a stopped cluster"')
+  await noted(agent, 'has the schema of a release before 0.8.0: follow "Upgrade a stopped cluster"')
   const { tables, databases } = await check([db])
   expect(databases[0]?.findings).toContainEqual(
     expect.objectContaining({ severity: 'warning', code: 'fence-outdated' }),

@@ -1,4 +1,4 @@
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, STOPPED_UPGRADE } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
@@ -26,10 +26,8 @@ const DIRECTORY_SCHEMA = 6
 export const OUTDATED =
   'has the fence of an earlier Meridian. Run `meridian postgres install` for the databases of all regions'
 
-export const STOPPED_UPGRADE = 'Follow "Upgrade a stopped cluster" in docs/operating/upgrade.md'
-
 export const tooOld = (): MeridianError =>
-  new MeridianError('CONFIG_INVALID', `this database has the schema of a release before 0.8.0. ${STOPPED_UPGRADE}`)
+  new MeridianError('CONFIG_INVALID', `this database has the schema of a release before 0.8.0: ${STOPPED_UPGRADE}`)
 
 /** What `install` has recorded in a database. Tables have their present names, and are sorted by them. */
 export interface Installation extends Tables {

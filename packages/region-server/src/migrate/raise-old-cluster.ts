@@ -4,7 +4,7 @@
 // The values that version 7 keeps in the regions then leave the global tier while the cluster serves: see `movePayloads`,
 // `sealOldErasures` and `moveOldEvents`.
 import { AUTHORITY_ROLE, ERASED_PREFIX, ERASURE_SECRET_KEY, readSettings, REGION_LEASE_PREFIX } from '@meridian/global'
-import { electionPrefix } from '@meridian/store'
+import { electionPrefix, unchanged } from '@meridian/store'
 import type { Operation, StoreRecord } from '@meridian/store'
 import {
   encodeSettings,
@@ -93,9 +93,7 @@ async function raise(
   const has = async (prefix: string): Promise<boolean> => (await store.list(prefix, { signal })).records.length > 0
   if ((await has(ERASED_PREFIX)) && !(await has(ERASURE_SECRET_KEY)))
     operations.push({ kind: 'put', key: ERASURE_SECRET_KEY, value: newErasureSecret() })
-  const guards = [{ key: SETTINGS_KEY, modRevision }, ...leases].map(
-    ({ key, modRevision: equals }) => ({ kind: 'mod-revision', key, equals }) as const,
-  )
+  const guards = [unchanged(SETTINGS_KEY, { modRevision }), ...leases.map((lease) => unchanged(lease.key, lease))]
   try {
     const { committed } = await store.txn({ guards, operations }, signal)
     if (committed) log.info({ before: versionOf(record), after: RAISED_VERSION }, 'cluster version raised')

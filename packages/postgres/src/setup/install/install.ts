@@ -26,7 +26,13 @@ import { GUARD_TRIGGERS, guardTriggerSql } from '../../stored/sql/guard-sql.ts'
 import { recordDirectorySql } from '../../stored/sql/kind-sql.ts'
 import { MISSING_GUARDS, TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import { childPlans } from '../children/child-steps.ts'
-import { DROP_OLD_FUNCTIONS, MIGRATE_FENCE, MIGRATE_REQUESTS, migrationSteps } from '../migrate/migrate.ts'
+import {
+  assertUpgradable,
+  DROP_OLD_FUNCTIONS,
+  MIGRATE_FENCE,
+  MIGRATE_REQUESTS,
+  migrationSteps,
+} from '../migrate/migrate.ts'
 import { hasOldTriggers } from '../migrate/old-triggers.ts'
 import { MIGRATE_READ_CHECKS } from '../migrate/read-checks.ts'
 import { ddlGuardStep } from './ddl-guard.ts'
@@ -73,6 +79,7 @@ const TABLE_GUARDS_STEP: Step = {
 
 /** Installs the fence and the agent's tables, or adds what is missing. It checks nothing: `check` comes first. */
 export async function install(db: Database, tables: Tables, options: InstallOptions): Promise<void> {
+  await assertUpgradable(db)
   await runSteps(db, await installSteps(db, tables, options), options)
 }
 

@@ -1,8 +1,8 @@
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, STOPPED_UPGRADE } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { AGENT_LOCK } from '../../stored/fence/locks.ts'
-import { findInstallation, STOPPED_UPGRADE } from '../../stored/installation.ts'
+import { findInstallation } from '../../stored/installation.ts'
 import type { Step } from '../install/steps.ts'
 import { HAS_OLD_STREAMS, oldStreamSteps } from './old-streams.ts'
 
@@ -40,7 +40,7 @@ export async function assertUpgradable(db: Database): Promise<void> {
   if (before.isTooOld === true || (await value(db, HAS_OLD_STATE)) === true)
     throw new MeridianError(
       'VERSION_MISMATCH',
-      `an agent runs in this database, which has not completed an upgrade to 0.8.0. ${STOPPED_UPGRADE}`,
+      `an agent runs in this database, which has not completed an upgrade to 0.8.0: ${STOPPED_UPGRADE}`,
     )
 }
 
@@ -73,9 +73,8 @@ const DROP_IS_OLD = `do $$ begin
 exception when lock_not_available then null;
 end $$`
 
-/** The steps that come before and after those that upgrade the schema `meridian`. */
+/** The steps that come before and after those that upgrade the schema `meridian`. {@link assertUpgradable} comes first. */
 export async function migrationSteps(db: Database): Promise<Record<'first' | 'last', Step[]>> {
-  await assertUpgradable(db)
   const { first, last } = await oldStreamSteps(db)
   return { first, last: [...last, { title: 'drop an unused column of the fence', sql: DROP_IS_OLD }] }
 }
