@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { closeShard, findPostgres, openShard, value } from '@meridian/postgres'
+import { CLAIMS_ON, closeShard, findPostgres, openShard, switchClaims, value } from '@meridian/postgres'
 import type { Finding } from '@meridian/postgres'
 import { startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
 import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
@@ -25,13 +25,14 @@ beforeAll(async () => {
 })
 afterAll(() => Promise.all([server, folder].map((each) => each[Symbol.asyncDispose]())))
 
+const signals = new EventEmitter()
 async function postgres(...args: string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
   const streams = { stdout: '', stderr: '' }
   const sink = (name: keyof typeof streams) => ({
     write: (chunk: string | Uint8Array) => (streams[name] += String(chunk)),
   })
   const write = { stdout: sink('stdout'), stderr: sink('stderr') }
-  const program = createProgram({ version: '1.2.3', env: {}, signals: new EventEmitter(), write })
+  const program = createProgram({ version: '1.2.3', env: {}, signals, write })
   addPostgresCommands(program)
   return { exit: await runProgram(program, ['postgres', ...args]), ...streams }
 }
@@ -340,4 +341,43 @@ it('claims unique values in a new keyspace, and asks before an upgrade sends the
   expect(await postgres('install', ...args, '--claims', 'off')).toMatchObject({ exit: 0 })
   expect(await claims()).toContain('claims are off')
   await db.query(`select pg_drop_replication_slot('${slot}')`)
+})
+
+const NOTES =
+  'create table users (id int primary key); create table notes (t int, id int, slug text unique, primary key (t, id))'
+async function twoDatabases(name: string): Promise<{ both: [TestDatabase, TestDatabase]; args: string[] }> {
+  const [first, second] = [
+    await server.createDatabase(`${name}_1`, NOTES),
+    await server.createDatabase(`${name}_2`, NOTES),
+  ]
+  const file = await tables('keyspace: shop\ncolumn: t\ntables: [notes]\nglobal: [users]')
+  return { both: [first, second], args: [first.url(), second.url(), '--no-streams', ...file] }
+}
+
+it('switches claims on everywhere if the databases disagree about them', async () => {
+  const { both, args } = await twoDatabases('disagreeing')
+  expect(await postgres('install', ...args, '--claims', 'off')).toMatchObject({ exit: 0 })
+  const [first, second] = [await both[0].connect(), await both[1].connect()]
+  await switchClaims(second, CLAIMS_ON)
+  expect(await postgres('install', ...args)).toMatchObject({ exit: 0 })
+  for (const db of [first, second])
+    expect(await value(db, 'select name from meridian.claimed_index')).toBe('notes_slug_key')
+})
+
+it('says after Ctrl-C how far install has come in each database', async () => {
+  const { both, args } = await twoDatabases('interrupted')
+  const [slow, watcher] = [await both[1].session(), await both[1].connect()]
+  await slow.query('begin; insert into notes values (1, 1)')
+  const installing = postgres('install', ...args)
+  const waits = `select true from pg_locks where relation = 'notes'::regclass and not granted`
+  await waitFor('install waits for the table', async () => (await value(watcher, waits)) === true)
+  signals.emit('SIGINT', 'SIGINT')
+  expect(await installing).toMatchObject({
+    exit: 130,
+    stderr: expect.stringMatching(
+      /interrupted_1\S* has the fence.*\n.*interrupted_2\S* is changed in part, up to the step ".+"\.\n.*run the command again/,
+    ),
+  })
+  await slow.query('rollback')
+  expect(await postgres('install', ...args)).toMatchObject({ exit: 0 })
 })

@@ -14,7 +14,7 @@ import {
 import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
-import { counted } from '@meridian/topology'
+import { counted, isMeridianError, MeridianError } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { reportLines } from './finding-lines.ts'
@@ -66,10 +66,30 @@ export async function runInstall(
   named: readonly string[],
   options: SetupOptions,
 ): Promise<void> {
+  const reached = new Map<string, string>()
+  try {
+    await installAll(context, named, options, reached)
+  } catch (error) {
+    if (!isMeridianError(error, 'INTERRUPTED')) throw error
+    const lines = [...reached].map(([database, state]) => `${database} ${state}.`)
+    const last =
+      lines.length === 0 ? 'Nothing was changed' : 'No other database was changed. To finish, run the command again'
+    throw new MeridianError('INTERRUPTED', [error.message, ...lines, last].join('\n'), { cause: error })
+  }
+}
+
+/** @param reached gets each database that the command begins to change, and how far it has come there */
+async function installAll(
+  context: CommandContext,
+  named: readonly string[],
+  options: SetupOptions,
+  reached: Map<string, string>,
+): Promise<void> {
   const { terminal } = context
   const { dryRun = false } = options
   const file = await loadTables(options.tables)
   await withDatabases(context, named, options, async (databases, addresses) => {
+    // No database may change if a later one would refuse.
     for (const db of databases.values()) await assertUpgradable(db)
     const trial = trialOf(context, options, addresses)
     const { tables, databases: checked, streamsTried } = await check([...databases.values()], file, trial)
@@ -94,20 +114,26 @@ export async function runInstall(
       // Only a first installation adopts. If all databases are empty, `--adopt` lets the first one take writes at once.
       const adopted = !report.installed && (report.hasRows || (at === 0 && isEmpty && options.adopt === true))
       const steps = await installSteps(db, tables, { keyType: report.keyType, adopt: adopted, claims })
-      const onStep = ({ title }: Step): void => terminal.progress(`${database}: ${title}`)
-      if (!dryRun) await runSteps(db, steps, { timeoutMs: options.lockTimeout, onStep })
-      if (!dryRun) await db.query(ROLE_FUNCTIONS_SQL)
-      if (!dryRun && !(await hasDdlGuard(db)))
+      plans.push({ ...report, adopted, steps })
+      if (dryRun) continue
+      const onStep = ({ title }: Step): void => {
+        reached.set(database, `is changed in part, up to the step "${title}"`)
+        terminal.progress(`${database}: ${title}`)
+      }
+      reached.set(database, 'was in its first step, which may have committed')
+      await runSteps(db, steps, { timeoutMs: options.lockTimeout, onStep })
+      await db.query(ROLE_FUNCTIONS_SQL)
+      reached.set(database, 'has the fence of this release')
+      if (!(await hasDdlGuard(db)))
         terminal.note(
           printable(
             `${database} does not refuse manual DDL that would stop replication, and neither passwords nor pg_hba.conf reach the proxies. To change that, run install again with the URL of a superuser`,
           ),
         )
-      plans.push({ ...report, adopted, steps })
     }
     // Claims add a replicated table, so all databases must have this release's schema first.
-    for (const db of dryRun ? [] : databases.values())
-      if ((await readClaimSettings(db))?.isOn !== claims.isOn) await switchClaims(db, claims)
+    for (const [at, db] of dryRun ? [] : [...databases.values()].entries())
+      if (checked[at]?.installed === true && stored[at]?.isOn !== claims.isOn) await switchClaims(db, claims)
     const warnings = countOf(reports, 'warning')
     if (warnings > 0) terminal.note(`${counted(warnings, 'warning')}: see meridian postgres check`)
     const state = ({ installed, adopted }: (typeof plans)[number]): string =>

@@ -38,7 +38,12 @@ import { readUniqueRules } from './unique-rules.ts'
 export interface ClaimPlan {
   readonly claimed: readonly ClaimedIndex[]
   /** The indexes without claims in which two regions can accept the same value, if the application gives it twice. */
-  readonly unclaimed: readonly SkippedIndex[]
+  readonly unclaimed: readonly UnclaimedIndex[]
+}
+
+interface UnclaimedIndex extends SkippedIndex {
+  /** Set if the reason is that claims are off in the whole keyspace. */
+  readonly areClaimsOff?: true
 }
 
 interface UniqueIndex extends Omit<ClaimedIndex, 'index'> {
@@ -92,7 +97,7 @@ export async function checkUniqueIndexes(
   const hasHome = (file.global ?? []).length > 0 || tables.some(({ tenant }) => !tenant.notNull)
   // If a listed table is unusable, its indexes are missing here, so a choice of one of them would be refused wrongly.
   const findings = tables.length === file.tables.length ? choiceFindings(choices, indexes, stored) : []
-  const [skipped, unclaimed, claimed]: [SkippedIndex[], SkippedIndex[], ClaimedIndex[]] = [[], [], []]
+  const [skipped, unclaimed, claimed]: [SkippedIndex[], UnclaimedIndex[], ClaimedIndex[]] = [[], [], []]
   for (const index of indexes) {
     const { name, writes, isUuidKey } = index
     const table = tables[index.position - 1]
@@ -109,7 +114,7 @@ export async function checkUniqueIndexes(
     }
     const reason = whyUnclaimed(index, settings, hasHome)
     if (reason === undefined) claimed.push({ index: name, writes, isUuidKey })
-    else unclaimed.push({ index: name, reason })
+    else unclaimed.push({ index: name, reason, ...(reason === CLAIMS_ARE_OFF && { areClaimsOff: true }) })
     // A uuid primary key that is exempt by default needs no warning. Any other index gets one until it is actually claimed.
     if (reason === UUID_KEY_REASON) skipped.push({ index: name, reason })
     else if (reason !== undefined || !isClaimedNow) findings.push(unprotectedFinding(table, index, reason === EXEMPT))
@@ -118,7 +123,7 @@ export async function checkUniqueIndexes(
 }
 
 const EXEMPT = 'it is exempt'
-export const CLAIMS_ARE_OFF = 'claims are off'
+const CLAIMS_ARE_OFF = 'claims are off'
 
 /** Returns why an index that needs claims will have none, or undefined if it will be claimed. */
 function whyUnclaimed(

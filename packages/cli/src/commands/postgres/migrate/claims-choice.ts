@@ -1,4 +1,4 @@
-import { CLAIMS_ARE_OFF, countStreams } from '@meridian/postgres'
+import { countStreams } from '@meridian/postgres'
 import type { Checked, Database } from '@meridian/postgres'
 import { firstOf, MeridianError } from '@meridian/topology'
 
@@ -8,7 +8,7 @@ import { firstOf, MeridianError } from '@meridian/topology'
  */
 export async function demandClaimsChoice(databases: readonly Database[], checked: readonly Checked[]): Promise<void> {
   const unclaimed = checked.flatMap(({ claims }) => claims?.unclaimed ?? [])
-  const names = new Set(unclaimed.filter(({ reason }) => reason === CLAIMS_ARE_OFF).map(({ index }) => index))
+  const names = new Set(unclaimed.filter(({ areClaimsOff }) => areClaimsOff).map(({ index }) => index))
   if (names.size === 0 || (await Promise.all(databases.map(countStreams))).every((count) => count === 0)) return
   throw new MeridianError(
     'CONFIG_INVALID',
