@@ -364,6 +364,18 @@ it('switches claims on everywhere if the databases disagree about them', async (
     expect(await value(db, 'select name from meridian.claimed_index')).toBe('notes_slug_key')
 })
 
+it('keeps the exemptions of the tables file when it switches claims on', async () => {
+  const { both, args } = await twoDatabases('exempting')
+  expect(await postgres('install', ...args, '--claims', 'off')).toMatchObject({ exit: 0 })
+  await switchClaims(await both[1].connect(), CLAIMS_ON)
+  const file = 'keyspace: shop\ncolumn: t\ntables: [notes]\nglobal: [users]\nclaims: { exempt: [notes_slug_key] }'
+  expect(await postgres('install', ...args.slice(0, 3), ...(await tables(file)))).toMatchObject({ exit: 0 })
+  for (const database of both)
+    expect(await value(await database.connect(), 'select exempt from meridian.claim_settings')).toEqual([
+      'notes_slug_key',
+    ])
+})
+
 it('says after Ctrl-C how far install has come in each database', async () => {
   const { both, args } = await twoDatabases('interrupted')
   const [slow, watcher] = [await both[1].session(), await both[1].connect()]

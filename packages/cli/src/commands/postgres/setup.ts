@@ -4,12 +4,14 @@
 import {
   assertUpgradable,
   check,
+  choicesOf,
   CLAIMS_ON,
   hasDdlGuard,
   installSteps,
   readClaimSettings,
   runSteps,
   switchClaims,
+  withChoices,
 } from '@meridian/postgres'
 import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
@@ -133,7 +135,8 @@ async function installAll(
     }
     // Claims add a replicated table, so all databases must have this release's schema first.
     for (const [at, db] of dryRun ? [] : [...databases.values()].entries())
-      if (checked[at]?.installed === true && stored[at]?.isOn !== claims.isOn) await switchClaims(db, claims)
+      if (checked[at]?.installed === true && stored[at]?.isOn !== claims.isOn)
+        await switchClaims(db, withChoices(claims, await choicesOf(db, tables)))
     const warnings = countOf(reports, 'warning')
     if (warnings > 0) terminal.note(`${counted(warnings, 'warning')}: see meridian postgres check`)
     const state = ({ installed, adopted }: (typeof plans)[number]): string =>
