@@ -2,7 +2,7 @@ import { RELEASE } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { installCloudNativePg } from '../../support/kubernetes/cloudnative-pg.ts'
 import { example } from '../../support/kubernetes/page.ts'
-import { OURS } from '../../support/kubernetes/regions.ts'
+import { OURS, REPOSITORY } from '../../support/kubernetes/regions.ts'
 import {
   ALL,
   INSTALL,
@@ -51,6 +51,8 @@ describe.skipIf(skipped !== '')(`the chart of 0.8.0${skipped}`, { timeout: STEP_
     await regions.build()
     const { failures } = await withoutTakeover(async () => {
       await us(example('postgres install'))
+      const replaceAgents = example('set image').replace('registry.example.org/meridian', REPOSITORY)
+      await Promise.all(['us-east', 'eu-west'].map((region) => regions.in(region, replaceAgents)))
       for (const region of ALL) await regions.in(region, UPGRADE)
       await regions.until('us-east', example('upgrade finalize'))
     }, ownersAfterUpgrade)

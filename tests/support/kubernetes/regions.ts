@@ -14,7 +14,7 @@ import type { KubernetesNode } from './node.ts'
 import { example } from './page.ts'
 
 export const OURS = '--selector app.kubernetes.io/name=meridian,app.kubernetes.io/component!=gate'
-const REPOSITORY = 'docker.io/library/meridian'
+export const REPOSITORY = 'docker.io/library/meridian'
 
 /** Regions as the manual makes them, each in a namespace of one node. All state is in the node's folder. */
 export class Regions {
