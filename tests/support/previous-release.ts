@@ -26,9 +26,3 @@ export async function whyNoPreviousRelease(): Promise<string> {
   process.stderr.write(`the test with the previous release is skipped: ${why}\n`)
   return ` (skipped: ${why})`
 }
-
-/** `upgrade finalize` splits the global rows off the first range. @param owners as `us-east 2`, with the generation */
-export function ownersAfterUpgrade([first = '', ...others]: readonly string[]): string[] {
-  const half = first.replace(/\d+$/, (generation) => String(Number(generation) + 1))
-  return [half, half, ...others]
-}

@@ -6,7 +6,7 @@ import { startBareMachines } from '../../support/bare-machines.ts'
 import { install, unpack, unpackPrevious } from '../../support/installations.ts'
 import { LEDGER_SCHEMA } from '../../support/ledger.ts'
 import { manualOperator } from '../../support/manual-operator.ts'
-import { ownersAfterUpgrade, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { whyNoPreviousRelease } from '../../support/previous-release.ts'
 
 // Follows "From 0.8.0" in docs/operating/upgrade.md, on machines that the `init` and `join` of 0.8.0 have set up. Applications
 // without retries write meanwhile. The tests share one cluster, in this order.
@@ -111,6 +111,12 @@ describe.skipIf(forbidden !== '')(`machines of 0.8.0${forbidden}`, { timeout: ST
 
 async function versions() {
   return [...new Set((await meridian('upgrade status --json')).match(/(?<="version": ?")[^"]+/g))]
+}
+
+/** `upgrade finalize` splits the global rows off the first range. */
+function ownersAfterUpgrade([first, ...others]) {
+  const half = first.replace(/\d+$/, (generation) => Number(generation) + 1)
+  return [half, half, ...others]
 }
 
 /** A takeover changes a generation, and a second copy changes the `xmin` of its rows. */

@@ -19,7 +19,7 @@ import {
   whyNot,
   withoutTakeover,
 } from '../../support/kubernetes/suite.ts'
-import { ownersAfterUpgrade, previousCommit, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousCommit, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
 // Follows "From 0.8.0" in docs/operating/upgrade.md, with the chart, the image and the commands of that release at the start.
 
@@ -55,7 +55,7 @@ describe.skipIf(skipped !== '')(`the chart of 0.8.0${skipped}`, { timeout: STEP_
       await Promise.all(['us-east', 'eu-west'].map((region) => regions.in(region, replaceAgents)))
       for (const region of ALL) await regions.in(region, UPGRADE)
       await regions.until('us-east', example('upgrade finalize'))
-    }, ownersAfterUpgrade)
+    })
     expect(failures.filter(isNoEndOfSession)).toEqual([])
     expect(await imageTags()).toEqual([RELEASE.version])
     expect(JSON.parse(await us('meridian upgrade status --json')).clusterVersion).toBe(RELEASE.format)

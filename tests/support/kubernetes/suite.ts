@@ -81,11 +81,7 @@ export async function underWrites(work: () => Promise<unknown>): Promise<{ reado
   return { failures }
 }
 
-/** @param after gives the owners and generations that `work` should leave */
-export async function withoutTakeover(
-  work: () => Promise<unknown>,
-  after = (before: string[]): string[] => before,
-): ReturnType<typeof underWrites> {
+export async function withoutTakeover(work: () => Promise<unknown>): ReturnType<typeof underWrites> {
   const owners = async (): Promise<string[]> => {
     const { ranges } = JSON.parse(await us('meridian range list --json')) as { ranges: Record<string, string>[] }
     return ranges.map(({ owner, generation }) => `${owner} ${generation}`)
@@ -93,6 +89,6 @@ export async function withoutTakeover(
   const before = await owners()
   expect(before).toContainEqual(expect.stringMatching(/^eu-west \d+$/))
   const result = await underWrites(work)
-  await expect.poll(owners, { timeout: 60_000, interval: 3000 }).toEqual(after(before))
+  expect(await owners()).toEqual(before)
   return result
 }
