@@ -24,8 +24,8 @@ import type { Topology, TopologyRegion } from '../topology.ts'
 import { POD } from './paths.ts'
 import { imageOfPod } from './probes.ts'
 
-/** The region that was upgraded before may need a moment. */
-const PATIENCE_MS = 10_000
+/** The region that was upgraded before has new addresses, and DNS caches commonly keep the old ones for 30 s. */
+const PATIENCE_MS = 60_000
 const ASK_MS_MAX = 5000
 const CERTIFICATE_MS = 600_000
 
