@@ -381,7 +381,7 @@ it('says after Ctrl-C how far install has come in each database', async () => {
   const [slow, watcher] = [await both[1].session(), await both[1].connect()]
   await slow.query('begin; insert into notes values (1, 1)')
   const installing = postgres('install', ...args)
-  const waits = `select true from pg_locks where relation = 'notes'::regclass and not granted`
+  const waits = `select true from pg_locks where relation = 'public.notes'::regclass and not granted`
   await waitFor('install waits for the table', async () => (await value(watcher, waits)) === true)
   signals.emit('SIGINT', 'SIGINT')
   expect(await installing).toMatchObject({

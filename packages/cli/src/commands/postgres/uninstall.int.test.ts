@@ -122,7 +122,7 @@ it('prints the SQL that drops the role if it is logged in as that role', async (
 
 it('advises no change to a superuser that has served as the agent', async () => {
   const database = await eu.createDatabase('four', SCHEMA)
-  await install(await database.connect('postgres'), TABLES, { keyType: 'bigint' })
+  await install(await database.connect('postgres'), TABLES, { keyType: 'bigint', adopt: true })
   const printed = await uninstall(database.url('postgres'))
   expect(printed).toMatch(/The role postgres .* is a superuser/)
   expect(printed).not.toMatch(/(alter|drop) role "?postgres/)
