@@ -1,7 +1,7 @@
 import { MeridianError, STOPPED_UPGRADE } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { AGENT_LOCK } from '../../stored/fence/locks.ts'
+import { AGENT_PID } from '../../stored/fence/locks.ts'
 import { findInstallation } from '../../stored/installation.ts'
 import type { Step } from '../install/steps.ts'
 import { HAS_OLD_STREAMS, oldStreamSteps } from './old-streams.ts'
@@ -30,8 +30,7 @@ export const isOldObject = (name: string): boolean =>
 
 /** An upgrade to 0.8.0 is unfinished until its agent has replaced the streams of 0.4.0, and dropped the signature of 0.7.0. */
 const HAS_OLD_STATE = `select ${HAS_OLD_STREAMS} or to_regproc('meridian.mixed_signature') is not null`
-const HAS_AGENT = `select exists (select from pg_locks where locktype = 'advisory' and classid = ${AGENT_LOCK} and granted
-  and database = (select oid from pg_database where datname = current_database()))`
+const HAS_AGENT = `select ${AGENT_PID} is not null`
 
 /** @throws MeridianError VERSION_MISMATCH if an agent runs that the migrations would break */
 export async function assertUpgradable(db: Database): Promise<void> {

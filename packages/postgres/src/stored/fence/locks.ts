@@ -44,3 +44,7 @@ export const IS_APPLICATION_LOCK = `(objsubid = 1 or not (classid::pg_catalog.in
 /** A condition on `pg_locks` for the granted, shared, two-key advisory locks of this database. */
 export const SHARED_LOCKS = `locktype = 'advisory' and objsubid = 2 and granted and mode = 'ShareLock'
   and database = (select oid from pg_database where datname = current_database())`
+
+/** SQL for the backend that holds the agent's lock. It changes with each start of an agent. */
+export const AGENT_PID = `(select min(pid) from pg_locks where locktype = 'advisory' and classid = ${AGENT_LOCK} and granted
+      and database = (select oid from pg_database where datname = current_database()))`

@@ -1,4 +1,4 @@
-import { AGENT_LOCK, BASE_LOCKS } from '../fence/locks.ts'
+import { AGENT_PID, BASE_LOCKS } from '../fence/locks.ts'
 
 // Lets a running transaction ask the agent of its database a question, and get the answer before it commits.
 //
@@ -21,9 +21,6 @@ const DELIVERY_MS_MAX = 5_000
 const ANSWER_MS_MAX = 30_000
 /** How often it looks meanwhile whether the agent has been replaced. */
 const LOOK_EVERY_MS = 250
-/** SQL for the backend that holds the agent's lock. It changes with each start of an agent. */
-const AGENT = `(select min(pid) from pg_locks where locktype = 'advisory' and classid = ${AGENT_LOCK} and granted
-      and database = (select oid from pg_database where datname = current_database()))`
 
 /** Both keys of the advisory lock of a ticket. */
 export const ticketLock = (ticket: string): string => `${BASE_LOCKS + 45}, ${ticket}`
@@ -130,10 +127,10 @@ begin
     begin
       ticket := nextval('meridian.check_tickets');
       perform pg_advisory_xact_lock(${ticketLock('ticket')});
-      agent := ${AGENT};
+      agent := ${AGENT_PID};
       received := '';
       -- A successor that has got only the last packets would misread them.
-      if meridian.send_packets(ticket, false, question) and agent is not distinct from ${AGENT} then
+      if meridian.send_packets(ticket, false, question) and agent is not distinct from ${AGENT_PID} then
         loop
           select * into packet from meridian.take_packet(ticket, ${LOOK_EVERY_MS});
           received := received || coalesce(packet.data, '');
@@ -141,7 +138,7 @@ begin
             answer := convert_from(received, 'UTF8');
             return;
           end if;
-          exit when packet.data is null and (meridian.now_ms() >= end_ms or agent is distinct from ${AGENT});
+          exit when packet.data is null and (meridian.now_ms() >= end_ms or agent is distinct from ${AGENT_PID});
         end loop;
       end if;
       -- The rollback releases the ticket, which tells the agent that nobody waits for this answer.
